@@ -186,8 +186,8 @@ services:
 ";
     let project = Project::new("runs", compose).with("conf/settings", "on\n");
     project.translate();
-    let (code, output) = project.squall("run compose.toml --seeds 4");
-    assert_eq!(code, Some(0), "{output}");
+    let output = project.expect(1, "run compose.toml --seeds 4");
+    assert!(output.contains("passed, but vacuous") && output.contains("no-packets"), "{output}");
     assert!(output.contains(" crashes") && output.contains(" partitions"), "{output}");
 }
 
@@ -364,12 +364,44 @@ x-squall: { faults: [{ at: 1s, nodes: app, crash: { down: 1s } }] }
     assert!(output.contains("mount /no: the node has no such file"), "{output}");
 }
 
-pub(crate) fn exit_of_a_service_after_startup_violates_runs() {
-    let compose = "services: { worker: { image: ./image, command: sleep 12 } }\n\
-                   x-squall: { chaos: {} }";
-    let project = Project::new("exit", compose).with_image(&json!({}), &[]);
-    let output = project.expect(1, "run compose.yaml --seed 1");
+pub(crate) fn job_may_end_after_startup_unless_it_declares_a_port() {
+    let run = |code, keys: &str| {
+        let compose = format!(
+            "services: {{ job: {{ image: ./image, command: sleep 12, {keys} }} }}\n\
+             x-squall: {{ chaos: {{}} }}"
+        );
+        let project = Project::new("exit", compose).with_image(&json!({}), &[]);
+        project.expect(code, "run compose.yaml --seed 1 --deny-warnings")
+    };
+    run(0, "");
+    let output = run(1, "expose: [80]");
     assert!(output.contains("ended with status 0"), "{output}");
+}
+
+pub(crate) fn published_ports_and_requests_are_the_load() {
+    let compose = "
+services:
+  web:
+    image: alpine
+    command: /server listen serve 200
+    volumes: ['./server:/server']
+    ports: ['8080:80']
+x-squall: { checks: { requests: [GET web/a] } }
+";
+    let project = Project::new("published", compose);
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/programs/tests/programs/server.c");
+    let built =
+        Command::new("cc").args(["-w", source, "-o"]).arg(project.0.join("server")).status();
+    assert!(built.expect("cc starts").success());
+    project.translate();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
+    command.args(["run", "compose.toml", "--seeds", "2", "--deny-warnings", "--request"]);
+    let result = command.arg(r#"PUT web/b {"a": "="}"#).current_dir(&project.0).output();
+    let result = result.expect("squall starts");
+    let output = String::from_utf8_lossy(&result.stdout);
+    for text in ["%  GET web/\n", "%  GET web/a\n", "%  PUT web/b\n", "after web crashed at "] {
+        assert!(result.status.success() && output.contains(text), "{text}: {result:?}");
+    }
 }
 
 pub(crate) fn services_have_their_aliases_and_addresses() {

@@ -110,6 +110,26 @@ pub(crate) enum Command {
 }
 
 impl Command {
+    /// Adds the `--set` for each `--request`, so that repros and suggested commands have it.
+    fn lower_requests(mut self) -> Command {
+        match &mut self {
+            Command::Run(RunArgs { requests, sets, .. })
+            | Command::Sweep(SweepArgs { requests, sets, .. }) => requests.append_to(sets),
+            Command::Shrink(ShrinkArgs { failure, .. })
+            | Command::Explain(ExplainArgs { failure, .. }) => {
+                failure.requests.append_to(&mut failure.sets);
+            }
+            Command::Replay(ReplayArgs { source, .. })
+            | Command::Inspect(InspectArgs { source, .. })
+            | Command::Report(ReportArgs { source, .. })
+            | Command::Export(ExportArgs { source, .. }) => {
+                source.requests.append_to(&mut source.sets);
+            }
+            _ => {}
+        }
+        self
+    }
+
     /// Returns the log filter from `--log` or the environment, if the command records runs.
     pub(crate) fn log_filter(
         &self,
@@ -186,7 +206,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> ParsedArgs {
         return ParsedArgs::Guide(page.filter(|page| !page.starts_with('-')));
     }
     let error = match Cli::try_parse_from(&args) {
-        Ok(cli) => return ParsedArgs::Command(cli.color, Box::new(cli.command)),
+        Ok(cli) => return ParsedArgs::Command(cli.color, Box::new(cli.command.lower_requests())),
         Err(error) => error,
     };
     // `test` is a positional argument, as far as clap knows, but users take it for a subcommand.

@@ -112,6 +112,21 @@ impl LogArgs {
     }
 }
 
+/// The option `--request`, which stands for a `--set`.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub(crate) struct RequestArgs {
+    /// Repeat an HTTP request to real programs, such as 'POST web:8080/orders item=1'.
+    #[arg(long = "request", value_name = "REQUEST", help_heading = heading::SELECTION)]
+    requests: Vec<String>,
+}
+
+impl RequestArgs {
+    pub(crate) fn append_to(&self, sets: &mut Vec<String>) {
+        let to_set = |text: &String| format!("checks.requests+={}", serde_json::json!(text));
+        sets.extend(self.requests.iter().map(to_set));
+    }
+}
+
 /// Arguments that select a failing run: a repro, or a scenario and a seed.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct FailureArgs {
@@ -125,6 +140,8 @@ pub(crate) struct FailureArgs {
     #[arg(long = "set", value_name = "KEY=VALUE", requires = "seed")]
     #[arg(help_heading = heading::SELECTION)]
     pub(crate) sets: Vec<String>,
+    #[command(flatten)]
+    pub(crate) requests: RequestArgs,
 }
 
 /// Arguments that select the run to replay, report on or export.
@@ -139,6 +156,8 @@ pub(crate) struct SourceArgs {
     /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
     #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SELECTION)]
     pub(crate) sets: Vec<String>,
+    #[command(flatten)]
+    pub(crate) requests: RequestArgs,
     #[command(flatten)]
     pub(crate) limit: LimitArgs,
 }

@@ -14,6 +14,7 @@ mod config;
 mod copy;
 mod doctor;
 mod executable;
+mod external;
 mod health;
 mod history;
 mod host;

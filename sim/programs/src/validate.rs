@@ -45,6 +45,7 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
         }
     }
     validate_commands::validate(scenario, config, &roster)?;
+    crate::external::validate(scenario, config, &roster, false)?;
     validate_target_kind(scenario, config)?;
     validate_client_kind(scenario, config)?;
     validate_operations(scenario, config)?;

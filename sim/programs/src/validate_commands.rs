@@ -1,7 +1,7 @@
 //! Validates the start order of programs, and their `init` commands, setup commands, drivers and
 //! final checks.
 
-use crate::config::{Config, Program, Restart, kind_of, select_nodes};
+use crate::config::{Config, Program, Restart, Start, kind_of, select_nodes};
 use crate::placeholders;
 use crate::validate::{InvalidSetting, invalid};
 use squall::engine::scenario::{Roster, Scenario};
@@ -13,6 +13,10 @@ pub(crate) fn validate(
     roster: &Roster,
 ) -> Result<(), InvalidSetting> {
     crate::address::validate(config, roster)?;
+    if config.has_tests() && config.start == Start::Boot {
+        let message = "a `test` must pass before the faults, so it needs `start = \"ready\"`";
+        return invalid(&["config", "start"], message);
+    }
     let mut used_kinds = VecSet::new();
     for (key, index, on, words) in config.cluster_commands() {
         let invalid = |problem| {
@@ -84,6 +88,8 @@ fn validate_startup(kind: &str, program: &Program, roster: &Roster) -> Result<()
     let needs_program = [
         ("ready", program.ready.is_some()),
         ("restart", program.restart != Restart::Never),
+        ("ports", !program.ports.is_empty()),
+        ("test", program.test),
         ("roles", !program.roles.is_empty()),
         ("stop_timeout", program.stop_timeout.is_some()),
     ];

@@ -174,7 +174,7 @@ pub(crate) fn health_check_decides_readiness() {
     project.build("image", &settings, script(relapse));
     project.run(&keys(9), 0);
     let report = project.run(&keys(60), 1).squall;
-    assert!(report.contains("main on n1 was unhealthy after the faults"), "{report}");
+    assert!(report.contains("main on n1 was unhealthy at the end of the run"), "{report}");
     let lost = "[[faults]]\nat = '4s'\nnodes = 'n2'\ncrash.for_good = true";
     project.configure(&format!("{}\n{lost}", keys(60)));
     let report = project.squall("run it.toml --seed 1 --set cluster.nodes=3", 0);

@@ -34,7 +34,7 @@ use squall_explore::text::wrap_words;
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ExplainArgs {
     #[command(flatten)]
-    failure: FailureArgs,
+    pub(crate) failure: FailureArgs,
     #[command(flatten)]
     search: SearchArgs,
     #[command(flatten)]

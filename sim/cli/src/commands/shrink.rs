@@ -27,7 +27,7 @@ use squall_explore::symptom::group_signature;
 #[command(after_help = AFTER)]
 pub(crate) struct ShrinkArgs {
     #[command(flatten)]
-    failure: FailureArgs,
+    pub(crate) failure: FailureArgs,
     /// Write the shrunk repro to this file; by default it is named after the input.
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     out: Option<String>,

@@ -31,7 +31,10 @@ pub(crate) fn load_failing_run<'a>(
     limits: SearchLimits,
     announce_commands: bool,
 ) -> Result<FailingRun<'a>, CliError> {
-    let FailureArgs { what: source, seed, sets } = arguments;
+    let FailureArgs { what: source, seed, sets, .. } = arguments;
+    if seed.is_none() && !sets.is_empty() {
+        return Err(CliError::Usage("--request needs a scenario and --seed".to_string()));
+    }
     let name = source.clone();
     if source.ends_with(repro_file::EXTENSION) {
         if seed.is_some() {

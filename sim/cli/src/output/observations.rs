@@ -7,7 +7,7 @@ use crate::output::verdict::{
 };
 use serde_json::{Value, json};
 use squall_engine::ids::Time;
-use squall_engine::sim::{EndedProcess, RepeatedLine, RouteStats};
+use squall_engine::sim::{EndedProcess, Outage, RepeatedLine, RouteAvailability, RouteStats};
 use squall_engine::sorted::sort_small_by_key;
 use squall_engine::units::Span;
 use squall_explore::text::truncate_end;
@@ -31,8 +31,8 @@ const TEXT_COLUMNS: [&str; 4] = ["client", "server", "route", "error"];
 /// The columns that a narrow terminal omits, in this order.
 const OPTIONAL_COLUMNS: [&str; 4] = ["max", "error", "p50", "last ok"];
 
-/// Formats the rows `requests`, `ended` and `repeated`. With built-in clients, the row `operations`
-/// describes the load, so `requests` omits it.
+/// Formats the rows `requests`, `available`, `ended` and `repeated`. With built-in clients, the row
+/// `operations` describes the load, so `requests` omits it.
 pub(crate) fn format_observations(
     totals: &ObservationTotals,
     has_clients: bool,
@@ -46,6 +46,7 @@ pub(crate) fn format_observations(
         (it.count, format!("{}: {}", it.node, truncate_middle(&it.line, MAX_TEXT_WIDTH)))
     });
     let mut lines = format_requests(totals, has_clients, paint);
+    lines.extend(format_availability(&totals.rows.requests, paint));
     lines.extend(format_most_frequent("ended", ended.collect(), paint));
     lines.extend(format_most_frequent("repeated", repeated.collect(), paint));
     lines
@@ -58,6 +59,8 @@ fn format_requests(
 ) -> Vec<String> {
     let (counts, source) = if has_clients || totals.load.sent == 0 {
         (totals.between_services, "between services")
+    } else if totals.rows.requests.iter().any(|route| route.availability.is_some()) {
+        (totals.load, "as load")
     } else {
         (totals.load, "by drivers")
     };
@@ -83,6 +86,24 @@ fn format_requests(
     let table = if shown.is_empty() { Vec::new() } else { format_table(shown, row_width(paint)) };
     let table = format_lines("", table, routes.len() - shown.len(), paint);
     [format_row("requests", &items, paint), table].concat()
+}
+
+/// Formats the routes of the external client, the least available first.
+fn format_availability(routes: &[RouteStats], paint: OutputStyle) -> Vec<String> {
+    let mut routes: Vec<&RouteAvailability> =
+        routes.iter().filter_map(|route| route.availability.as_ref()).collect();
+    sort_small_by_key(&mut routes, |it| it.per_mille());
+    let mut lines = Vec::new();
+    for route in routes.iter().take(MAX_ROUTES) {
+        let share = route.per_mille();
+        lines.push(format!("{:>3}.{}%  {}", share / 10, share % 10, route.name));
+        if let Some(Outage { length, seed, fault, .. }) = &route.longest_outage {
+            let after = fault.as_ref().map(|fault| format!(" after {fault}")).unwrap_or_default();
+            let length = format_duration(length.as_nanos());
+            lines.push(format!("        longest outage {length}{after} (seed {seed})"));
+        }
+    }
+    format_lines("available", lines, routes.len().saturating_sub(MAX_ROUTES), paint)
 }
 
 fn format_table(routes: &[&RouteStats], max_width: usize) -> Vec<String> {
@@ -176,7 +197,7 @@ pub(crate) fn with_observations(mut object: Value, totals: &ObservationTotals) -
 }
 
 fn route_to_json(route: &RouteStats) -> Value {
-    json!({
+    let mut object = json!({
         "client": route.client,
         "server": route.server,
         "port": route.port,
@@ -191,5 +212,15 @@ fn route_to_json(route: &RouteStats) -> Value {
         "latency_max_ns": route.latency_max.map(Span::as_nanos),
         "last_success_ns": route.last_success.map(Time::as_nanos),
         "last_error": route.last_error,
-    })
+    });
+    if let Some(availability) = &route.availability {
+        object["observed_ns"] = availability.observed.as_nanos().into();
+        object["unavailable_ns"] = availability.unavailable.as_nanos().into();
+        object["longest_outage"] = availability.longest_outage.as_ref().map_or(Value::Null, |it| {
+            let (length, start, seed) =
+                (it.length.as_nanos(), it.start.as_nanos(), it.seed.to_string());
+            json!({ "length_ns": length, "start_ns": start, "seed": seed, "fault": it.fault })
+        });
+    }
+    object
 }

@@ -97,8 +97,9 @@ warning_codes! {
     UncheckedProperties = "unchecked-properties", Vacuous;
     /// A measure has a bound, but no samples.
     NoSamples = "no-samples", Vacuous;
-    /// Real programs had no traffic, and no client, command or assertion checked them. Add clients
-    /// or a driver. This is only a warning with `checks.sometimes`.
+    /// Real programs had no traffic, and no client, command or assertion checked them. Add
+    /// `--request` or a driver. This is only a warning if `checks.sometimes` has more than
+    /// `restart`.
     NoPackets = "no-packets", Vacuous;
     /// A route of a server has only failed since the faults ended, or a port did not accept
     /// squall's connection after the run. `checks.responds_within` makes that a violation.
@@ -120,10 +121,15 @@ warning_codes! {
     AmbiguousRole = "ambiguous-role", Warning;
     /// No longer reported: a real program had long polls or event streams.
     LongPolls = "long-polls", RetiredNote;
-    /// No request of the drivers succeeded. The row `requests` shows what they got.
+    /// No request of the load succeeded. The row `requests` shows what they got.
     NoSuccessfulRequests = "no-successful-requests", Vacuous;
     /// No driver ever finished, so the drivers checked nothing.
     NoFinishedDrivers = "no-finished-drivers", Vacuous;
+    /// A route or an ordinary test fails in the same run without faults too, so its recovery has
+    /// no verdict.
+    FailsWithoutFaults = "fails-without-faults", Vacuous;
+    /// A request for `ports` or `checks.requests` never succeeded, so it tested nothing.
+    UnservedRoute = "unserved-route", Warning;
     /// A node sent a message to a node or client that does not exist.
     MessageToNobody = "message-to-nobody", Mistake;
     /// A timer fired in a node without `on_timer`.

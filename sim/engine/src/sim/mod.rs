@@ -48,7 +48,9 @@ pub use stats::{
     DerivedValue, KindStats, MeasureSeries, MeasureStats, PhaseStats, PhaseValue, SampleSummary,
     Stats, Tally, TimeSeries, Totals,
 };
-pub use stats::{EndedProcess, ErrorCounts, Observations, RepeatedLine, RouteStats};
+pub use stats::{
+    EndedProcess, ErrorCounts, Observations, Outage, RepeatedLine, RouteAvailability, RouteStats,
+};
 
 #[doc(hidden)]
 pub use crate::compat::sim::*;

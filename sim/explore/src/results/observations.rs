@@ -113,6 +113,11 @@ fn merge_route(sum: &mut RouteStats, route: &RouteStats) {
         RequestCounts::of(sum).plus(RequestCounts::of(route));
     *sum = RouteStats { sent, succeeded, rejected, failed, open, ..std::mem::take(sum) };
     sum.latency_max = sum.latency_max.max(route.latency_max);
+    if let Some((sum, more)) = sum.availability.as_mut().zip(route.availability.as_ref()) {
+        sum.observed += more.observed;
+        sum.unavailable += more.unavailable;
+        sum.longest_outage = sum.longest_outage.take().max(more.longest_outage.clone());
+    }
     if route.last_error > sum.last_error {
         sum.last_error.clone_from(&route.last_error);
     }

@@ -64,6 +64,10 @@ pub struct Driver {
     /// Default: it runs once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every: Option<NonZeroSpan>,
+    /// Whether the command is an ordinary test: it must pass before the faults, may fail during
+    /// them, and must pass again within `checks.recovers_within`. Default of `every`: 1s.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub(crate) test: bool,
     /// How long the command may take. Default: until 60s after `scenario.duration`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within: Option<NonZeroSpan>,

@@ -218,6 +218,11 @@ impl Config {
         commands
     }
 
+    /// Returns true if a driver or a program is an ordinary test.
+    pub(crate) fn has_tests(&self) -> bool {
+        self.drivers.iter().any(|it| it.test) || self.programs.values().any(|it| it.test)
+    }
+
     /// Returns the age at which dirty data is written back, or `None` for never.
     pub(crate) fn writeback_age(&self) -> Option<Span> {
         match self.writeback {

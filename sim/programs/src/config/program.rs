@@ -7,6 +7,7 @@ use squall::prelude::Span;
 use squall_tracer::ipc::{self, signal_name};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::num::NonZeroU16;
 use std::path::Path;
 
 /// The program settings for one kind of node. `command`, `environment` and `files` can contain
@@ -106,6 +107,13 @@ pub(crate) struct Program {
     /// `/opt/antithesis/test/v1` with `image`, if that exists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) test_templates: Option<String>,
+    /// The TCP ports that users reach. squall finds a request that works on each, repeats it from
+    /// outside, and requires it to work again after the faults.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) ports: Vec<NonZeroU16>,
+    /// Whether `command` is an ordinary test, which runs like a driver with `test`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) test: bool,
     /// The beginnings of the HTTP targets and gRPC methods whose responses may never come or end,
     /// such as `/events`. They are exempt from `checks.responds_within`.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -45,6 +45,9 @@ impl Program {
     pub(super) fn find_ready_problem(&self, ready: &Ready) -> Option<&'static str> {
         let is_announced = ready.prints.is_some() || ready.setup_complete;
         let is_probed = ready.http.is_some() || ready.command.is_some();
+        if self.test && (is_announced || is_probed || ready.port.is_some()) {
+            return Some("has a condition for a server, but `test` is set");
+        }
         if ready.timeout.is_some() && !is_probed && !self.has_image() {
             return Some("has `timeout`, but neither `http` nor `command`");
         }

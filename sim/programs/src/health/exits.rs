@@ -28,11 +28,17 @@ pub(crate) struct Exits {
     ended: VecMap<(bool, NodeId, String, String), (u64, Time)>,
     /// The nodes whose program has run to a successful end.
     pub(crate) completed: VecSet<NodeId>,
+    /// The programs that were ready before they turned out to be jobs, with their last lines.
+    pub(super) late_jobs: Vec<(NodeId, Moment, String)>,
 }
 
 impl Exits {
     pub(crate) fn record(&mut self, exit: UnexpectedExit) {
         self.unexpected.push((Moment::now(), exit));
+    }
+
+    pub(crate) fn record_late_job(&mut self, node: NodeId, output: String) {
+        self.late_jobs.push((node, Moment::now(), output));
     }
 
     pub(crate) fn discard_last(&mut self, node: NodeId) {

@@ -1,10 +1,11 @@
 //! Judges the programs of a finished run, by four rules:
 //!
 //! 1. Facts fail: [`crate::process`] supervises the programs, and [`listeners`] probes their ports.
-//! 2. Declarations fail: [`recovery`] and [`panics`].
+//! 2. Declarations fail: [`availability`], [`recovery`] and [`panics`].
 //! 3. Everything else is data: [`crate::requests`], [`exits`] and [`repeats`].
 //! 4. A run that tested nothing says so: [`vacuity`].
 
+mod availability;
 mod exits;
 mod listeners;
 mod network;
@@ -14,6 +15,7 @@ mod probes;
 mod recovery;
 mod redirected;
 mod repeats;
+mod suspects;
 mod timeline;
 mod tracebacks;
 mod vacuity;
@@ -21,13 +23,15 @@ mod vacuity;
 pub(crate) use exits::UnexpectedExit;
 pub(crate) use panics::Origin;
 pub(crate) use recovery::{Demand, ResponseLimits};
+pub(crate) use suspects::{Findings, Topic};
 
 use crate::assertions::FirstFailure;
 use crate::config::{Config, kind_of};
-use crate::host::{Epilogue, Run};
+use crate::host::{CommandPurpose, Epilogue, Run};
 use crate::log_patterns;
 use crate::process::Survivor;
 use crate::requests::{Requests, Table};
+use availability::Availability;
 use listeners::PortCheck;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
@@ -44,6 +48,13 @@ const MAX_WARNINGS: usize = 3;
 /// The properties that an unreachable server can violate.
 const AVAILABILITY: [&str; 6] =
     ["progress", "serves", "final-reads", "runs", "drivers", "final-checks"];
+
+const SYMPTOMS_OF_VACUITY: [Waiver; 4] = [
+    Waiver::DriverInterrupted,
+    Waiver::RecoveryUnchecked,
+    Waiver::IdleNodes,
+    Waiver::UnservedRoute,
+];
 
 /// The evidence of a run.
 #[derive(Default)]
@@ -66,6 +77,17 @@ pub(crate) struct LateFailure {
     /// The text by which sweeps group failures.
     pub(crate) cause: String,
     pub(crate) failure: PropertyFailure,
+}
+
+impl LateFailure {
+    fn apply(self, outcome: &mut Outcome) {
+        let (first, witnesses) = (FirstFailure::default(), self.failure.witnesses.clone());
+        first.record(&self.cause, self.failure);
+        first.update_outcome(self.property, outcome);
+        if let Ending::Violated(violation) = &mut outcome.ending {
+            (violation.witnesses, outcome.detected_late) = (witnesses, true);
+        }
+    }
 }
 
 impl Health {
@@ -126,39 +148,42 @@ pub(crate) fn update_outcome(
     config: &Config,
     tracker: Option<&dyn HandlerTracker>,
     outcome: &mut Outcome,
-) {
+) -> Findings {
     let (timeline, roster) = (Timeline::new(run, config, outcome), &run.roster);
     let table = run.health().requests.finish();
-    let (requests, ended_processes) = (table.stats(roster), run.health().exits.list(roster));
+    let external = Availability::new(run, outcome);
+    let requests = [external.stats(plan.seed), table.stats(roster)].concat();
+    let ended_processes = run.health().exits.list(roster);
     let repeated_lines = run.health().repeats.list(roster);
     outcome.stats.set_client_errors(&run.health().client_errors);
     outcome.stats.set_observations(&Observations { requests, ended_processes, repeated_lines });
     // An exception in the epilogue is reported with the exit that it causes.
     let panics = run.health().panics.warnings(roster);
     let mut warnings = Vec::new();
+    let (findings, unjudged) = Findings::collect(run, (plan, config), &external, &timeline);
     if outcome.ending == Ending::Passed {
         let mut epilogue = Epilogue::new(run, outcome, tracker);
         let result = check_servers(&mut epilogue, plan, config, &table, &timeline);
         // The death of a program explains the failure of any probe.
         match epilogue.failure.map_or(result, Err) {
             Ok(found) => warnings = found,
-            Err(LateFailure { property, cause, failure }) => {
-                let first = FirstFailure::default();
-                first.record(&cause, failure);
-                first.update_outcome(property, outcome);
-                outcome.detected_late |= outcome.violation().is_some();
-            }
+            Err(failure) => failure.apply(outcome),
         }
     }
     if outcome.ending == Ending::Passed {
         let doubts = run.cluster().warnings(roster).into_iter();
         warnings.extend(doubts.map(|(code, sentence)| Moment::START.warning(code, sentence, 1)));
-        if let Some(vacuous) = vacuity::warning(run, config, &table, outcome)
+        if let Some(name) = unjudged {
+            let sentence = format!("{name} has no verdict: nodes were not up at the end");
+            warnings.push(Moment::START.warning(Waiver::RecoveryUnchecked.name(), sentence, 1));
+        }
+        let has_load =
+            roster.client_count() > 0 || run.cluster().has_commands(CommandPurpose::Driver);
+        warnings.extend(external.warning(config, has_load));
+        if let Some(vacuous) = vacuity::warning(run, config, &table, &external, outcome)
             && !plan.checks.allows(&vacuous.reason)
         {
-            let symptoms =
-                [Waiver::DriverInterrupted, Waiver::RecoveryUnchecked, Waiver::IdleNodes]
-                    .map(Waiver::name);
+            let symptoms = SYMPTOMS_OF_VACUITY.map(Waiver::name);
             let is_silent = vacuous.reason == Waiver::NoPackets.name();
             warnings.retain(|it| is_silent || !symptoms.contains(&it.reason.as_str()));
             warnings.push(vacuous);
@@ -174,6 +199,7 @@ pub(crate) fn update_outcome(
         warnings.extend(health.exits.warnings(roster, &timeline));
     }
     outcome.oversights.extend(warnings);
+    if outcome.ending == Ending::Passed { findings } else { Findings::default() }
 }
 
 /// Checks the probes, ports and routes of a run that has passed so far. Returns their warnings.
@@ -199,8 +225,8 @@ fn check_servers(
             Some("a fault has lasted to the end".to_string())
         };
         // Test templates stop their drivers at the calm, and have their own final commands.
-        let is_expected =
-            !config.drivers.is_empty() || config.programs.values().any(|it| !it.routes.is_empty());
+        let is_expected = config.drivers.iter().any(|it| !it.test)
+            || config.programs.values().any(|it| !it.routes.is_empty());
         if is_expected && let Some(problem) = unchecked {
             let sentence = format!("`responds_within` has no verdict: {problem}");
             warnings.push(end.warning(Waiver::RecoveryUnchecked.name(), sentence, 1));

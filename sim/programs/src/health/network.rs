@@ -76,6 +76,12 @@ impl Network {
         !self.bindings.is_empty()
     }
 
+    /// Returns true if a node has bound a TCP port that other nodes can reach.
+    pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
+        let mut own = self.bindings.iter().filter(|(port, _)| port.node == node && port.is_tcp);
+        own.any(|(_, binding)| matches!(binding, Binding::Reachable))
+    }
+
     pub(super) fn is_loopback_only(&self, node: NodeId, number: u16) -> bool {
         let binding = self.bindings.get(&Port { node, number, is_tcp: true });
         matches!(binding, Some(Binding::Loopback { .. }))

@@ -223,7 +223,7 @@ impl ResponseLimits {
                 Source::Program => sample.is_named || *route == Route::Connect,
                 // A final check can show that a route of the drivers has recovered.
                 Source::FinalCheck => sample.has_succeeded(),
-                Source::Client => false,
+                Source::Test | Source::Client => false,
             };
             for sample in row.samples.iter().filter(counts) {
                 let Sample { sent, ended, .. } = *sample;

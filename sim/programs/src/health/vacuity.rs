@@ -1,6 +1,7 @@
 //! Recognises a run that has passed without testing anything.
 
 use super::Moment;
+use super::availability::Availability;
 use crate::config::{Config, kind_of};
 use crate::host::{CommandPurpose, Run};
 use crate::log_patterns::ANY_PANIC;
@@ -9,21 +10,29 @@ use squall::engine::run::Outcome;
 use squall::engine::scenario::Waiver;
 use squall::engine::scenario::protocol_info::ASSERTIONS;
 use squall::engine::sim::{Progress, ProtocolWarning};
-use squall::prelude::NodeId;
+use squall::prelude::{NodeId, Time};
 
 /// Returns the first reason for which the run has tested nothing.
 pub(super) fn warning(
     run: &Run,
     config: &Config,
     table: &Table,
+    external: &Availability<'_>,
     outcome: &Outcome,
 ) -> Option<ProtocolWarning> {
     // The engine judges the operations of clients.
-    if run.roster.client_count() > 0 {
+    if run.roster.client_count() > 0 || config.has_tests() {
         return None;
     }
     let has_drivers = run.cluster().has_commands(CommandPurpose::Driver);
-    let (code, sentence) = if !has_drivers {
+    let (code, sentence) = if !has_drivers && !external.routes.is_empty() {
+        let mut samples = table.rows.values().flat_map(|row| &row.samples);
+        let has_own_load = samples.any(|it| it.is_served && it.sent > Time::ZERO);
+        if external.has_success() || has_own_load || has_checks(run, config, outcome) {
+            return None;
+        }
+        (Waiver::NoSuccessfulRequests, external.describe_unserved(config, &run.roster)?)
+    } else if !has_drivers {
         let has_traffic = !table.rows.is_empty() || !run.health().network.senders.is_empty();
         if has_traffic || has_checks(run, config, outcome) {
             return None;
@@ -85,7 +94,8 @@ fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
     let is_standalone =
         run.roster.nodes().filter(|node| !is_done(*node) && !run.roster.is_spare(*node)).count()
             == 1
-            && !run.health().network.has_ports();
+            && !run.health().network.has_ports()
+            && config.programs.values().all(|it| it.ports.is_empty());
     is_standalone
         || run.cluster().has_commands(CommandPurpose::FinalCheck)
         || has_assertions

@@ -67,7 +67,8 @@ pub(crate) fn run(run: &Run, plan: &Plan, config: &Config, tracker: Option<&dyn 
 
 impl Prelude<'_> {
     fn is_over(&self) -> bool {
-        self.run.cluster().is_set_up()
+        let is_set_up = self.run.cluster().is_set_up();
+        is_set_up && self.run.external().has_discovered(self.run)
             || self.run.error().is_some()
             || self.supervisors.values().any(Supervisor::has_failed)
     }
@@ -76,7 +77,7 @@ impl Prelude<'_> {
     fn advance(&mut self) {
         let wakes = self.wakes.iter().map(|(node, at)| (*at, *node));
         let next = self.pending.keys().next().copied().into_iter().chain(wakes).min();
-        let is_stalled = self.run.cluster().is_stalled();
+        let is_stalled = self.run.cluster().is_stalled() && !self.run.cluster().is_set_up();
         let Some((at, node)) = next.filter(|_| !is_stalled) else {
             let obstacles = self.run.cluster().describe_unready_nodes(&self.run.roster);
             return self.run.abort(&format!("the programs are never ready together{obstacles}"));

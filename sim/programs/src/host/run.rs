@@ -11,6 +11,7 @@ use crate::assertions::Assertions;
 use crate::client;
 use crate::config::{Config, Start, kind_of};
 use crate::executable::{check_installed, is_on_node};
+use crate::external::ExternalClient;
 use crate::health::{Health, ResponseLimits};
 use crate::log_patterns::LogPatterns;
 use crate::process::{StdoutUse, Supervisor, Survivor};
@@ -62,6 +63,7 @@ pub(crate) struct Run {
     /// The kind of node and the port to which built-in clients connect.
     client_target: Option<(String, u16)>,
     health: RefCell<Health>,
+    external: RefCell<ExternalClient>,
     interleaving: RefCell<Interleaving>,
     /// The command that `squall inspect` runs, once that has started.
     pub(super) command_tap: RefCell<Option<CommandTap>>,
@@ -113,11 +115,7 @@ impl Run {
     ) -> Result<Run, PlanError> {
         let roster = Roster::new(&plan.cluster, &[]);
         check_commands_installed(config, &roster)?;
-        let create_transcript = |directory: &String| {
-            Transcript::create(Path::new(directory), &roster, stdout)
-                .map_err(|error| PlanError(format!("cannot keep the run in {directory}: {error}")))
-        };
-        let transcript = config.keep.as_ref().map(create_transcript).transpose()?;
+        let transcript = create_transcript(config, &roster, stdout)?;
         let mut settings = tracer_settings(plan, config, &roster);
         let TracerOptions { syscall_log, has_change_steps, has_name_server, original_duration } =
             options;
@@ -152,6 +150,7 @@ impl Run {
             allows_exits: plan.checks.allow.contains(&Waiver::UnexpectedExit),
             client_target: client_target(plan, config),
             health: RefCell::new(Health::new(config, &roster)),
+            external: RefCell::new(ExternalClient::new(plan, config, &roster)),
             response_limits: ResponseLimits::of(plan),
             survivors: RefCell::default(),
             interleaving: RefCell::new(Interleaving::new(stdout)),
@@ -196,6 +195,10 @@ impl Run {
 
     pub(crate) fn health(&self) -> RefMut<'_, Health> {
         self.health.borrow_mut()
+    }
+
+    pub(crate) fn external(&self) -> RefMut<'_, ExternalClient> {
+        self.external.borrow_mut()
     }
 
     pub(crate) fn interleaving(&self) -> RefMut<'_, Interleaving> {
@@ -413,6 +416,18 @@ impl Run {
             format!("{summary}{separator}{} last printed: {}{details}", names[node], lines[node])
         })
     }
+}
+
+fn create_transcript(
+    config: &Config,
+    roster: &Roster,
+    stdout: StdoutUse,
+) -> Result<Option<Transcript>, PlanError> {
+    let Some(directory) = &config.keep else { return Ok(None) };
+    let created = Transcript::create(Path::new(directory), roster, stdout);
+    created
+        .map(Some)
+        .map_err(|error| PlanError(format!("cannot keep the run in {directory}: {error}")))
 }
 
 fn check_commands_installed(config: &Config, roster: &Roster) -> Result<(), PlanError> {

@@ -76,8 +76,9 @@ impl FinalHealth {
         if !has_passed && !check.deadline.poll_expired(now) {
             return None;
         }
-        let mut problem = (!has_passed)
-            .then(|| format!("was unhealthy after the faults, and {}", check.describe_timeout()));
+        let mut problem = (!has_passed).then(|| {
+            format!("was unhealthy at the end of the run, and {}", check.describe_timeout())
+        });
         *self = FinalHealth::Idle;
         // A health check may depend on a node that the scenario has taken down for good.
         let mut cluster = run.cluster();

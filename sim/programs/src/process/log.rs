@@ -14,7 +14,7 @@ const SEPARATOR: &str = " / ";
 
 #[derive(Default)]
 pub(super) struct Log {
-    /// The last few log lines, oldest first.
+    /// The last few log lines that are not blank, oldest first.
     tail: VecDeque<String>,
     /// The lines printed during the current event, joined by [`SEPARATOR`]. The fault trigger
     /// `when.prints` matches this text.
@@ -32,10 +32,12 @@ impl Log {
     /// must be free of escape sequences, and `now` is in nanoseconds.
     pub(super) fn push(&mut self, line: &str, now: u64, roles: &BTreeMap<String, Role>) {
         self.crash.push(line, now);
-        if self.tail.len() == TAIL_FIELDS.len() {
-            self.tail.pop_front();
+        if !line.trim().is_empty() {
+            if self.tail.len() == TAIL_FIELDS.len() {
+                self.tail.pop_front();
+            }
+            self.tail.push_back(preview::shorten(preview::without_timestamp(line)));
         }
-        self.tail.push_back(preview::shorten(preview::without_timestamp(line)));
         self.push_current(line);
         for (name, role) in roles {
             if line.contains(&role.since) {

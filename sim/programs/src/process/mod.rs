@@ -142,7 +142,7 @@ impl Process {
     }
 
     /// Returns true if the run must not end yet, because this node is still starting or some node
-    /// has an unfinished command.
+    /// has an unfinished command or a route without a verdict.
     ///
     /// Each node answers for the commands of all nodes, because the engine calls this only on nodes
     /// that are up.
@@ -150,6 +150,7 @@ impl Process {
         let is_pending = self.handshake.is_some() || self.supervisor.is_starting(&self.run);
         is_pending && matches!(self.state, State::Running)
             || self.run.cluster().has_unfinished_commands()
+            || self.run.external().is_undecided(&self.run)
     }
 
     /// Returns true if the program can read its standard input.
@@ -408,6 +409,7 @@ impl Process {
 
     fn read_clocks<N: Node>(&self, cx: &Context<'_, N>) -> Now {
         self.run.cluster().sync_time_with_engine();
+        self.run.cluster().record_fault_time(cx.time_under_faults());
         let monotonic = self.run.machine(self.id).set_clock(cx.now(), cx.wall_clock());
         Now { monotonic, fault_time: cx.time_under_faults() }
     }

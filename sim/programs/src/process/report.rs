@@ -66,7 +66,13 @@ impl Process {
             Event::CommandPrinted { name, text } => {
                 self.log.push_current(&text);
                 self.record_output_line(format_args!("[{name}] "), &text);
-                self.scan_for_panic(&name, Origin::Output, &text);
+                // An ordinary test may fail in any way during the faults.
+                if !self.run.cluster().suites().any(|(test, _)| test.name == name) {
+                    self.scan_for_panic(&name, Origin::Output, &text);
+                }
+            }
+            Event::LateJob => {
+                self.run.health().exits.record_late_job(self.id, self.log.describe_tail());
             }
             Event::Note(text) => cx.note(text),
             Event::ProcessExited { exit, is_server } => self.on_process_exit(cx, &exit, is_server),

@@ -49,6 +49,8 @@ pub(super) enum Event {
         exit: Exit,
         is_restarted: bool,
     },
+    /// A program that may be a job or a service has exited with 0 after time 0.
+    LateJob,
     /// The program has exited, and the node must halt.
     Exited {
         exit: Exit,
@@ -109,7 +111,11 @@ pub(crate) struct Supervisor {
 }
 
 impl Supervisor {
-    pub(crate) fn new(node: NodeId, config: Program) -> Supervisor {
+    pub(crate) fn new(node: NodeId, mut config: Program) -> Supervisor {
+        if config.test {
+            // The command runs as a driver.
+            (config.command, config.ready) = (Vec::new(), None);
+        }
         Supervisor {
             node,
             config,
@@ -134,6 +140,7 @@ impl Supervisor {
     /// Returns the input that boots the node.
     pub(crate) fn boot(&mut self, run: &Run, has_stdin: bool, seed: u64) -> Input {
         self.has_stdin = has_stdin;
+        run.external().on_boot(run, self.node);
         run.cluster().set_status(self.node, Status::Starting);
         Input::Boot(Box::new(launch::boot(&self.config, self.node, run, seed)))
     }
@@ -189,6 +196,7 @@ impl Supervisor {
             self.final_health.probe(run, self.node, &self.config, now, &mut self.inputs);
             self.start_assignments(run, now);
         }
+        run.external().send(run, self.node, &mut self.inputs);
         self.has_changed = false;
         std::mem::take(&mut self.inputs)
     }
@@ -211,6 +219,8 @@ impl Supervisor {
     /// program printed in that response.
     pub(crate) fn observe(&mut self, run: &Run, now: Now, seen: &Response, lines: &[OutputLine]) {
         self.fault_time = now.fault_time;
+        let notes = run.external().observe(run, self.node, seen, &mut self.inputs);
+        self.events.extend(notes.into_iter().map(Event::Note));
         if run.assertions.is_setup_complete(self.node) {
             run.cluster().record_setup_complete();
         }
@@ -268,8 +278,9 @@ impl Supervisor {
 
     /// Returns the monotonic time at which the supervisor next needs to run.
     pub(crate) fn next_wake(&self, run: &Run, now: Now) -> Option<u64> {
+        let request = run.external().time_until_due(run, self.node).map(|span| now.after(span));
         if self.is_halting {
-            return None;
+            return request;
         }
         if self.has_changed || !self.inputs.is_empty() {
             return Some(now.monotonic);
@@ -284,7 +295,7 @@ impl Supervisor {
             Stage::Scheduled(at) => Some(*at),
             _ => None,
         };
-        let mut wakes: Vec<u64> = stage.into_iter().collect();
+        let mut wakes: Vec<u64> = stage.into_iter().chain(request).collect();
         wakes.extend(self.readiness.as_ref().map(Readiness::next_wake));
         wakes.extend(self.server.deadline().into_iter().chain(self.crash_loop.next_wake()));
         wakes.extend(self.final_health.next_wake(&cluster, now));
@@ -396,7 +407,7 @@ impl Supervisor {
             if let Some(Input::Spawn(_, command)) = self.inputs.last_mut() {
                 run.cluster().assignment(index).configure(command);
             }
-            let source = run.cluster().assignment(index).purpose.source();
+            let source = run.cluster().assignment(index).source();
             run.health().requests.sources.extend(source.map(|source| (id, source)));
             self.tasks.push((index, Task::new(id, now, timeout)));
             let note = format!("starts {}", run.cluster().assignment(index).title);
@@ -435,13 +446,20 @@ impl Supervisor {
             run.update_demand();
             let mut cluster = run.cluster();
             cluster.record_exit(index);
+            cluster.record_test_result(index, result.as_ref().err().map(|it| &*it.problem));
             let assignment = cluster.assignment(index);
             let (purpose, title) = (assignment.purpose, assignment.title.clone());
             match result {
                 Ok(()) => self.events.push(Event::Note(format!("{title} succeeded"))),
                 Err(failure) if purpose == CommandPurpose::Setup => {
-                    let title = format!("{title} ({})", assignment.words[0]);
+                    let when =
+                        if assignment.is_ordinary_test() { "before any fault, " } else { "" };
+                    let title = format!("{when}{title} ({})", assignment.words[0]);
                     self.abort(run, now, &title, &failure);
+                }
+                Err(failure) if assignment.is_ordinary_test() => {
+                    self.inputs.push(Input::Terminate(task.id()));
+                    self.events.push(Event::Note(format!("{title} {}", failure.problem)));
                 }
                 Err(failure) if failure.reason == "timeout" && assignment.may_overrun() => {
                     self.inputs.push(Input::Terminate(task.id()));
@@ -541,21 +559,15 @@ impl Supervisor {
         let has_port = std::mem::take(&mut self.server).has_bound || self.has_known_port(run);
         let is_job = !has_port && self.is_ready && self.readiness.is_none();
         // A script that exits with 0 may have ignored the failure of its server.
-        let has_completed =
-            !exit.is_failure && !self.is_halting && self.may_complete(run, has_port);
+        let has_completed = !exit.is_failure && !self.is_halting && self.may_complete(run);
         let is_finished =
             has_completed || self.config.restart == Restart::OnFailure && !exit.is_failure;
         if has_completed {
             run.cluster().set_shortcut(self.node, Shortcut::Completed);
             if self.config.ready.as_ref().is_some_and(|it| it.settles.is_some())
-                && !run.allows_exits
+                && !run.cluster().is_in_prelude()
             {
-                let sentence = format!(
-                    "{} exited with 0 during startup, and counts as a one-shot job; if it is one, \
-                     set its `ready` to `completes` alone",
-                    run.roster.name(self.node)
-                );
-                run.cluster().doubts.push(("unexpected-exit", sentence));
+                self.events.push(Event::LateJob);
             }
         }
         if !self.is_halting {
@@ -584,11 +596,11 @@ impl Supervisor {
     }
 
     /// Returns true if a successful exit meets `ready.completes`. With `ready.settles` too, the
-    /// program may be a server, so only an exit during startup and without a port does.
-    fn may_complete(&self, run: &Run, has_port: bool) -> bool {
+    /// program may be a server, so it must have had no port that other nodes can reach.
+    fn may_complete(&self, run: &Run) -> bool {
         let Some(ready) = &self.config.ready else { return false };
-        let is_starting = !self.is_ready || run.cluster().is_in_prelude();
-        ready.completes && (ready.settles.is_none() || is_starting && !has_port)
+        let is_server = self.has_known_port(run) || run.health().network.is_reachable(self.node);
+        ready.completes && (ready.settles.is_none() || !is_server)
     }
 
     fn schedule_restart(&mut self, now: Now, exit: Exit) {

@@ -10,7 +10,7 @@ mod table;
 
 pub(crate) use connection::{Connection, Route};
 pub(crate) use protocol::Side;
-pub(crate) use table::{Peers, Sample, Source, Table};
+pub(crate) use table::{Peers, Sample, Source, Table, count_samples};
 
 use crate::address::PROBE_ADDRESS;
 use crate::host::Run;
@@ -66,8 +66,18 @@ impl Event {
     }
 }
 
+/// An attempt to connect to an address that its node no longer has.
+#[derive(Clone, Copy)]
+pub(crate) struct StaleAddress {
+    pub(crate) client: NodeId,
+    pub(crate) owner: NodeId,
+    pub(crate) used_at: Time,
+}
+
 #[derive(Default)]
 pub(crate) struct Requests {
+    /// The latest such attempt.
+    pub(crate) stale_address: Option<StaleAddress>,
     /// The commands whose requests are followed. Those of probes, `init` and the setup are not.
     pub(crate) sources: VecMap<JobId, Source>,
     /// The open connections, by node and socket.
@@ -83,6 +93,12 @@ impl Requests {
             && let Some(peers) = self.identify(run, key.0, job, (client, server))
         {
             self.connections.insert(key, (peers, Connection::new(now)));
+            if let Ok(owner) = peers.server
+                && !server.ip().is_loopback()
+                && run.addresses.borrow().current(owner) != *server.ip()
+            {
+                self.stale_address = Some(StaleAddress { client: key.0, owner, used_at: now });
+            }
         }
         let Some((peers, connection)) = self.connections.get_mut(&key) else { return };
         match event {

@@ -17,6 +17,8 @@ const MAX_ROUTES: usize = 200;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
     Driver,
+    /// An ordinary test, which only its exit status judges.
+    Test,
     /// A built-in client.
     Client,
     Program,
@@ -108,14 +110,14 @@ impl Table {
             server: peers.server.map_or_else(|address| address.to_string(), |it| roster.name(it)),
             port: peers.port,
             route: route.name().to_string(),
-            is_load: matches!(peers.source, Source::Driver | Source::Client),
-            ..count(&row.samples)
+            is_load: matches!(peers.source, Source::Driver | Source::Test | Source::Client),
+            ..count_samples(&row.samples)
         };
         self.rows.iter().map(summarize).collect()
     }
 }
 
-fn count(samples: &[Sample]) -> RouteStats {
+pub(crate) fn count_samples(samples: &[Sample]) -> RouteStats {
     let mut stats = RouteStats { sent: samples.len() as u64, ..RouteStats::default() };
     let mut latencies = Vec::new();
     for sample in samples {

@@ -1,6 +1,7 @@
 //! The [`Subject`] through which the command line plans and runs a protocol of real programs.
 
 mod checksums;
+mod control;
 mod inspect;
 mod plan_config;
 mod unused_properties;
@@ -94,9 +95,11 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             let message = format!("plan.config: the nodes of the kind `{kind}` have no command");
             return Err(plan_error(name, message));
         }
-        validate_commands::validate(&plan.as_scenario(), &config, &roster).map_err(|error| {
-            plan_error(name, format!("plan.{}: {}", error.path.join("."), error.message))
-        })
+        let scenario = plan.as_scenario();
+        let commands = validate_commands::validate(&scenario, &config, &roster);
+        commands.and(crate::external::validate(&scenario, &config, &roster, true)).map_err(
+            |error| plan_error(name, format!("plan.{}: {}", error.path.join("."), error.message)),
+        )
     }
 
     fn check_as_scenario(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
@@ -116,52 +119,13 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         if let Some(subject) = workload_subject::<P>(plan) {
             return subject.run_with(plan, options);
         }
-        let StartedRun { plan, config, programs, run } = start_run::<P>(
-            plan,
-            &options.output_paths,
-            Purpose::Verdict,
-            options.tracker.as_ref(),
-        )?;
-        let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
         let tracker = options.tracker.clone();
-        let mut output = self.0.run_on(&plan, options, host)?;
-        coverage::collect(&run);
-        let outcome = &mut output.report.outcome;
-        if outcome.ending == Ending::Passed {
-            run.check_commands_finished();
-        }
-        if let Some(error) = run.error() {
-            return Err(error);
-        }
-        run.assertions.update_outcome(&plan, outcome);
-        health::check_remaining_panics(&run);
-        let has_patterns = programs.programs.values().any(|program| !program.fail_on.is_empty());
-        run.log_patterns.update_outcome(outcome, has_patterns, &run.roster);
-        omit_unused_properties(&run, &plan, &programs, outcome);
-        if let Ending::Violated(violation) = &outcome.ending {
-            // Programs run in other processes, so any panic here is a bug in squall and must not be
-            // reported as a violation.
-            assert!(violation.property != PANIC.name, "{}", violation.sentence);
-            if violation.property == "runs" {
-                outcome.cause = run.failure_cause.take();
-            } else if let Some(title) = run.failed_commands.borrow().get(&*violation.property) {
-                outcome.cause = Some(title.clone());
-            }
-        }
-        if let Some(losses) = run.crash_losses() {
-            outcome.stats.set_crash_losses(losses);
-        }
-        outcome.reproducible = run.is_repeatable();
-        health::update_outcome(&run, &plan, &programs, tracker.as_deref(), outcome);
-        if let Some(error) = run.error() {
-            return Err(error);
-        }
-        outcome.oversights.extend(run.warnings());
-        outcome.oversights.extend(retry_warning(outcome));
-        outcome.oversights.extend(run.interleaving().warnings(outcome.ending == Ending::Passed));
-        plan.checks.remove_allowed(&mut outcome.oversights);
-        output.thread_delays = std::mem::take(&mut run.interleaving().delays);
-        output.core_notes = dumps::report_crash(&run, outcome);
+        let (mut output, findings) = self.run_once(plan, options, Purpose::Verdict)?;
+        control::judge(plan, findings, &mut output.report.outcome, &|control| {
+            let mut options = RunOptions::default();
+            options.tracker.clone_from(&tracker);
+            Ok(self.run_once(control, options, Purpose::Control)?.1.passed)
+        })?;
         Ok(output)
     }
 
@@ -251,9 +215,66 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     }
 }
 
+impl<P: ProgramProtocol> ProgramSubject<P> {
+    fn run_once(
+        &self,
+        plan: &Plan,
+        options: RunOptions<'_>,
+        purpose: Purpose,
+    ) -> Result<(RunOutput, health::Findings), PlanError> {
+        let StartedRun { plan, config, programs, run } =
+            start_run::<P>(plan, &options.output_paths, purpose, options.tracker.as_ref())?;
+        let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
+        let tracker = options.tracker.clone();
+        let mut output = self.0.run_on(&plan, options, host)?;
+        if purpose == Purpose::Verdict {
+            coverage::collect(&run);
+        }
+        let outcome = &mut output.report.outcome;
+        if outcome.ending == Ending::Passed {
+            run.check_commands_finished();
+        }
+        if let Some(error) = run.error() {
+            return Err(error);
+        }
+        run.assertions.update_outcome(&plan, outcome);
+        health::check_remaining_panics(&run);
+        let has_patterns = programs.programs.values().any(|program| !program.fail_on.is_empty());
+        run.log_patterns.update_outcome(outcome, has_patterns, &run.roster);
+        omit_unused_properties(&run, &plan, &programs, outcome);
+        if let Ending::Violated(violation) = &outcome.ending {
+            // Programs run in other processes, so any panic here is a bug in squall and must not be
+            // reported as a violation.
+            assert!(violation.property != PANIC.name, "{}", violation.sentence);
+            if violation.property == "runs" {
+                outcome.cause = run.failure_cause.take();
+            } else if let Some(title) = run.failed_commands.borrow().get(&*violation.property) {
+                outcome.cause = Some(title.clone());
+            }
+        }
+        if let Some(losses) = run.crash_losses() {
+            outcome.stats.set_crash_losses(losses);
+        }
+        outcome.reproducible = run.is_repeatable();
+        let findings = health::update_outcome(&run, &plan, &programs, tracker.as_deref(), outcome);
+        if let Some(error) = run.error() {
+            return Err(error);
+        }
+        outcome.oversights.extend(run.warnings());
+        outcome.oversights.extend(retry_warning(outcome));
+        outcome.oversights.extend(run.interleaving().warnings(outcome.ending == Ending::Passed));
+        plan.checks.remove_allowed(&mut outcome.oversights);
+        output.thread_delays = std::mem::take(&mut run.interleaving().delays);
+        output.core_notes = dumps::report_crash(&run, outcome);
+        Ok((output, findings))
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Verdict,
+    /// The run repeats another without its faults.
+    Control,
     /// The run ends with a dump, which has the durable files and the cores of failed programs.
     Dump,
 }
@@ -290,7 +311,7 @@ fn start_run<P: ProgramProtocol>(
         cores.includes_failed_exits = purpose == Purpose::Dump;
         cores
     });
-    debug_assert!(purpose == Purpose::Verdict || cores.is_some(), "a dump needs a directory");
+    debug_assert!(purpose != Purpose::Dump || cores.is_some(), "a dump needs a directory");
     let run = Rc::new(Run::start(&plan, &programs, tracing, cores, P::STDOUT)?);
     run.interleaving().script = delay_script;
     test_templates::validate(&test_commands, &run.roster).map_err(PlanError)?;

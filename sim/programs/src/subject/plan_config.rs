@@ -24,7 +24,7 @@ pub(super) const CHECKSUMS_KEY: &str = "checksums";
 pub(super) const NAME_SERVER_KEY: &str = "name_server";
 /// The commands of all test templates, which the shrinker edits.
 pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
-const STRACE_KEY: &str = "strace";
+pub(super) const STRACE_KEY: &str = "strace";
 /// The exhaustive search sets this key.
 const CHANGE_STEPS_KEY: &str = "change_steps";
 /// The shrinker sets this key when it shortens a run.

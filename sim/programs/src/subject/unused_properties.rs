@@ -23,7 +23,11 @@ pub(super) fn omit_unused_properties(
         let applies = match status.name.as_str() {
             "drivers" => run.cluster().has_commands(CommandPurpose::Driver),
             "final-checks" => run.cluster().has_commands(CommandPurpose::FinalCheck),
-            "serves" => has_clients || run.response_limits.is_some() && has_routes,
+            "serves" => {
+                has_clients
+                    || run.external().has_routes()
+                    || run.response_limits.is_some() && has_routes
+            }
             "leader-change" => has_roles,
             _ => true,
         };

@@ -17,7 +17,7 @@ static int listener = -1;
 static time_t changes_at;
 static const char *change = "";
 static const char *path = "/", *headers = "";
-static int reads_to_end, delay;
+static int reads_to_end, delay, expected_status;
 // The step `to` names the server for the step `redis`.
 static const char *redis_address;
 
@@ -125,7 +125,7 @@ static void grpc(const char *status) {
 
 static void request(const char *method, const char *address) {
     struct sockaddr_in peer = {AF_INET, htons(80), {inet_addr(address)}};
-    char response[1000];
+    char response[1000] = "";
     int connection = socket(AF_INET, SOCK_STREAM, 0);
     if (!connect(connection, (struct sockaddr *)&peer, sizeof peer)) {
         // Without a method, the request is HTTP/2's preface and the HEADERS frame of a gRPC call.
@@ -135,6 +135,7 @@ static void request(const char *method, const char *address) {
                     0, 0, (int)strlen(path) + 20, 0, 0, 0, (int)strlen(path), path);
         while (read(connection, response, sizeof response) > 0 && reads_to_end) {}
     }
+    if (expected_status && atoi(response + 9) != expected_status) exit(1);
     close(connection);
 }
 
@@ -173,6 +174,7 @@ int main(int count, char **steps) {
         else if (!strcmp(step, "post")) request("POST", *++steps);
         else if (!strcmp(step, "call")) request(NULL, *++steps);
         else if (!strcmp(step, "write")) headers = "Write: 1\r\n";
+        else if (!strcmp(step, "expect")) expected_status = atoi(*++steps);
         else if (!strcmp(step, "follow")) reads_to_end = 1;
         else if (!strcmp(step, "notify")) request("vote", *++steps);
         else if (!strcmp(step, "delay")) delay = atoi(*++steps);

@@ -74,9 +74,7 @@ impl Case<'_> {
     }
 
     pub(crate) fn run(self, test: &str, script: &str) -> Run {
-        let outcome =
-            run_ok(&format!("health-{test}"), 1, &self.scenario(script))["outcome"].take();
-        Run { script: script.to_string(), outcome }
+        Run::of(&format!("health-{test}"), script, &self.scenario(script))
     }
 }
 
@@ -86,6 +84,11 @@ pub(crate) struct Run {
 }
 
 impl Run {
+    /// Runs a scenario. Failed assertions quote `script`.
+    pub(crate) fn of(name: &str, script: &str, scenario: &str) -> Run {
+        Run { script: script.to_string(), outcome: run_ok(name, 1, scenario)["outcome"].take() }
+    }
+
     /// Returns the warnings other than `no-packets`, which most tests of processes have.
     fn warnings(&self) -> Vec<String> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_string();

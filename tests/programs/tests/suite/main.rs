@@ -24,6 +24,7 @@ mod excerpts;
 mod exits;
 mod ext4;
 mod extension;
+mod external;
 mod harness;
 mod health;
 mod http;
@@ -66,6 +67,7 @@ const MODULES: &[&[Test]] = &[
     exits::TESTS,
     ext4::TESTS,
     extension::TESTS,
+    external::TESTS,
     health::TESTS,
     requests::TESTS,
     http::TESTS,

@@ -87,6 +87,7 @@ fn observations() -> Observations {
             latency_max: (succeeded > 0).then_some(Span::millis(30)),
             last_success: (succeeded > 0).then_some(last_at),
             last_error: (failed > 0).then(|| "503\n<b>".to_string()),
+            availability: None,
         };
     let mut requests =
         ["GET /a", "GET /b", "GET /c"].map(|it| route("load1", it, [9, 0, 0, 0])).to_vec();

@@ -3,7 +3,7 @@
 use crate::host::exit::CliError;
 use crate::ops::inspection::DEFAULT_DUMP_LIMIT;
 use crate::ops::limits::job_count;
-use crate::options::{LimitArgs, LogArgs, heading};
+use crate::options::{LimitArgs, LogArgs, RequestArgs, heading};
 use squall_engine::ids::EventId;
 use squall_engine::scenario::tables::Denial;
 use squall_engine::units::Bytes;
@@ -28,7 +28,9 @@ pub(crate) struct RunArgs {
     pub(super) seeds: Option<String>,
     /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
     #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SELECTION)]
-    pub(super) sets: Vec<String>,
+    pub(crate) sets: Vec<String>,
+    #[command(flatten)]
+    pub(crate) requests: RequestArgs,
     /// Exit with 1 on any warning that checks.allow does not list.
     #[arg(long, help_heading = heading::OUTPUT)]
     pub(super) deny_warnings: bool,

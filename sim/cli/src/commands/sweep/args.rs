@@ -2,7 +2,7 @@
 
 use crate::host::exit::CliError;
 use crate::ops::inputs;
-use crate::options::{LimitArgs, heading};
+use crate::options::{LimitArgs, RequestArgs, heading};
 use crate::output::formatting::shell_quote;
 use clap::ValueEnum;
 use clap::builder::PossibleValue;
@@ -23,7 +23,9 @@ pub(crate) struct SweepArgs {
     pub(super) seeds: Option<String>,
     /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
     #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SELECTION)]
-    pub(super) sets: Vec<String>,
+    pub(crate) sets: Vec<String>,
+    #[command(flatten)]
+    pub(crate) requests: RequestArgs,
     /// Run only one shard of the sweep: 2/8 is the second of eight. `auto` reads the shard from the
     /// job scheduler's environment. A shard leaves shrinking to `squall merge`.
     #[arg(long, value_name = "I/N|auto", help_heading = heading::SELECTION)]

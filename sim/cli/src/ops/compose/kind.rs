@@ -147,6 +147,10 @@ pub(super) fn to_table(service: &Service, launch: &Launch, is_job: bool, names: 
     table.add_list("tmpfs", &launch.tmpfs, str::to_string);
     table.add_list("read_only", &launch.read_only, str::to_string);
     table.add("ready", Some(readiness(service, launch, is_job, Table::new(&table.0)).0.value));
+    if !service.published.is_empty() && !is_job {
+        let ports = service.published.iter().map(|it| table.0.with(Value::Literal(it.to_string())));
+        table.add("ports", Some(Value::List(ports.collect())));
+    }
     if service.health.is_disabled && launch.image.is_some() {
         table.add_literal("healthcheck", Some(&false));
     }

@@ -36,6 +36,8 @@ pub(super) struct Service {
     pub(super) is_read_only: bool,
     /// TCP ports inside the container.
     pub(super) ports: Vec<u16>,
+    /// Those of `ports` that the host can reach.
+    pub(super) published: Vec<u16>,
     pub(super) health: HealthCheck,
     pub(super) dependencies: Vec<Dependency>,
     pub(super) network: Network,
@@ -85,6 +87,7 @@ pub(super) fn read(
     let network = network::read(&mut fields, remarks)?;
     let working_dir = fields.take("working_dir").filter(|it| it.text().ok() != Some(""));
     let stop_timeout = fields.take("stop_grace_period");
+    let published = read_ports(fields.take_list("ports")?)?;
     let service = Service {
         name: name.to_string(),
         image: fields.take_text("image")?,
@@ -98,7 +101,8 @@ pub(super) fn read(
         environment,
         mounts,
         is_read_only: fields.take("read_only").map_or(Ok(false), |node| node.boolean())?,
-        ports: read_ports(&mut fields)?,
+        ports: [published.clone(), read_ports(fields.take_list("expose")?)?].concat(),
+        published,
         health: health::read(fields.take_fields("healthcheck")?, remarks)?,
         dependencies: read_dependencies(&mut fields, &network, remarks)?,
         network,
@@ -217,9 +221,10 @@ fn read_environment(
     Ok(environment)
 }
 
-fn read_ports(fields: &mut Fields) -> Result<Vec<u16>, CliError> {
+/// Returns the TCP ports inside the container, and only the first of a range.
+fn read_ports(entries: Vec<Node>) -> Result<Vec<u16>, CliError> {
     let mut ports = Vec::new();
-    for mut node in [fields.take_list("ports")?, fields.take_list("expose")?].concat() {
+    for mut node in entries {
         let mut protocol = None;
         if let Value::Map(_) = node.value {
             let at = node.at.clone();

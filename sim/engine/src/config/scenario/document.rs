@@ -159,7 +159,7 @@ impl Document {
 
     /// Sets a key, as `--set network.loss=5%` does. The key is a dotted path in which faults and
     /// phases are addressed by name. The value is TOML, or an unquoted string or quantity. Any
-    /// `[vary]` entry for the key is removed.
+    /// `[vary]` entry for the key is removed. `KEY+=VALUE` appends one item to a list.
     ///
     /// # Errors
     /// Returns an error, leaving the document unchanged, if the path cannot be resolved or the
@@ -174,7 +174,8 @@ impl Document {
             let message = "expected KEY=VALUE, such as network.loss=5%".to_string();
             return Err(set_error(assignment, message, None));
         };
-        let (key, text) = (key.trim(), text.trim());
+        let list_key = key.strip_suffix('+');
+        let (key, text) = (list_key.unwrap_or(key).trim(), text.trim());
         let names = path::split_segments(key).map_err(|message| set_error(key, message, None))?;
         if names[0] == "vary" {
             let message = "[vary] cannot be set; set the key that it varies".to_string();
@@ -182,10 +183,15 @@ impl Document {
         }
         let source_index =
             u32::try_from(self.sources.len()).expect("the number of options fits in a u32");
-        let value = parse_option_value(text, source_index)
+        let mut value = parse_option_value(text, source_index)
             .map_err(|message| set_error(key, message, None))?;
         let steps = path::resolve_steps(&self.root, &names)
             .map_err(|(message, help)| set_error(key, message, help))?;
+        if list_key.is_some() {
+            let items = self.root.get_path(&steps).map_or(Some(&[][..]), Value::as_list);
+            let items = items.ok_or_else(|| set_error(key, "`+=` needs a list".into(), None))?;
+            value.node = ValueKind::List([items, std::slice::from_ref(&value)].concat());
+        }
         path::set_value(&mut self.root, &steps, value.location, value)
             .map_err(|message| set_error(key, message, None))?;
         vary::remove_variations(&mut self.root, &names);

@@ -18,7 +18,9 @@ pub use bound_series::{BoundKey, BoundSeries, Crossing, MeasureKind, SeriesPoint
 pub use client_errors::ErrorCounts;
 pub use crashes::CrashLosses;
 pub(crate) use ledger::StatsAggregator;
-pub use observations::{EndedProcess, Observations, RepeatedLine, RouteStats};
+pub use observations::{
+    EndedProcess, Observations, Outage, RepeatedLine, RouteAvailability, RouteStats,
+};
 pub use phases::{PhaseStats, PhaseValue};
 pub use time_series::{MeasureSeries, SampleSummary, TimeSeries};
 pub use totals::Totals;

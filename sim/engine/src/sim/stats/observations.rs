@@ -47,6 +47,39 @@ pub struct RouteStats {
     pub latency_max: Option<Span>,
     pub last_success: Option<Time>,
     pub last_error: Option<String>,
+    /// Present for the routes of the external client.
+    pub availability: Option<RouteAvailability>,
+}
+
+/// For how long a route has worked.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouteAvailability {
+    /// The route with its server, such as `GET web:8080/`.
+    pub name: String,
+    pub observed: Span,
+    pub unavailable: Span,
+    pub longest_outage: Option<Outage>,
+}
+
+impl RouteAvailability {
+    /// Returns the share of the time in which the route worked, rounded down.
+    #[must_use]
+    pub fn per_mille(&self) -> u64 {
+        let lost = u128::from(self.unavailable.as_nanos()) * 1000;
+        1000 - lost.div_ceil(self.observed.as_nanos().max(1).into()).min(1000) as u64
+    }
+}
+
+/// A time in which all requests of a route failed. A longer outage is greater.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Outage {
+    pub length: Span,
+    pub seed: u64,
+    pub start: Time,
+    /// The fault that preceded the outage, such as `db crashed at 7.2 s`.
+    pub fault: Option<String>,
 }
 
 /// The processes of one node that ran the same command and ended in the same way.

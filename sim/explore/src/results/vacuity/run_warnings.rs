@@ -60,8 +60,9 @@ impl Coverage {
     pub(super) fn untested_gap(&self, all_passed: bool) -> Option<Gap> {
         let mut reasons = self.run_warnings();
         reasons.retain(is_untested);
-        // `checks.sometimes` checks programs even if they have no traffic.
-        if self.reached.values().any(|seen| seen.asked) {
+        // `checks.sometimes` checks programs even if they have no traffic. Every generated
+        // scenario has `restart`, which only shows that a fault took effect.
+        if self.reached.iter().any(|(name, seen)| seen.asked && name != "restart") {
             reasons.retain(|reason| reason.waiver != Some(Waiver::NoPackets));
         }
         let untested_runs: u64 = reasons.iter().filter_map(|reason| reason.runs).sum();
@@ -73,6 +74,7 @@ impl Coverage {
             Waiver::NoPackets => "a packet sent",
             Waiver::NoSuccessfulRequests => "a request succeeded",
             Waiver::NoFinishedDrivers => "a driver finished",
+            Waiver::FailsWithoutFaults => "a pass without faults",
             other => other.name(),
         };
         let mut gap =

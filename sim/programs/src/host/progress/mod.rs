@@ -2,6 +2,7 @@
 //! state survives node reboots, and decides which command each node starts next.
 
 mod repetition;
+mod suites;
 mod test_commands;
 
 use crate::config::{
@@ -12,6 +13,7 @@ use crate::requests::Source;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
+use suites::Suite;
 use test_commands::{Slot, Template};
 
 /// The timeout of a command that does not set `within`.
@@ -65,15 +67,6 @@ pub(crate) enum CommandPurpose {
 }
 
 impl CommandPurpose {
-    /// Returns how the request table lists the command's requests, if it does.
-    pub(crate) fn source(self) -> Option<Source> {
-        match self {
-            CommandPurpose::Setup => None,
-            CommandPurpose::Driver => Some(Source::Driver),
-            CommandPurpose::FinalCheck => Some(Source::FinalCheck),
-        }
-    }
-
     /// Returns the name of the property that a failed driver or final check violates.
     pub(crate) fn property(self) -> &'static str {
         if self == CommandPurpose::Driver { "drivers" } else { "final-checks" }
@@ -88,7 +81,7 @@ pub(crate) struct AssignedCommand {
     /// How messages refer to the command, such as ``the driver `orders` ``.
     pub(crate) title: String,
     pub(crate) words: Vec<String>,
-    node: NodeId,
+    pub(crate) node: NodeId,
     every: Option<Span>,
     within: Option<Span>,
     is_running: bool,
@@ -98,6 +91,8 @@ pub(crate) struct AssignedCommand {
     exited_at: Option<Span>,
     /// Present if the command belongs to a test template.
     slot: Option<Slot>,
+    /// Present if the command is an ordinary test.
+    suite: Option<Suite>,
 }
 
 impl AssignedCommand {
@@ -121,6 +116,21 @@ impl AssignedCommand {
             last_start: Span::ZERO,
             exited_at: None,
             slot: None,
+            suite: None,
+        }
+    }
+
+    pub(crate) fn is_ordinary_test(&self) -> bool {
+        self.suite.is_some()
+    }
+
+    /// Returns how the request table lists the command's requests, if it does.
+    pub(crate) fn source(&self) -> Option<Source> {
+        match self.purpose {
+            CommandPurpose::Setup => None,
+            CommandPurpose::Driver if self.is_ordinary_test() => Some(Source::Test),
+            CommandPurpose::Driver => Some(Source::Driver),
+            CommandPurpose::FinalCheck => Some(Source::FinalCheck),
         }
     }
 }
@@ -149,6 +159,10 @@ pub(crate) struct ClusterProgress {
     demand: Demand,
     /// The value of [`ResponseLimits::total`], or zero.
     recovery: Span,
+    /// How long ordinary tests may fail after the faults.
+    test_recovery: Option<Span>,
+    /// The total time under faults, and when that last grew.
+    fault_time: (Span, Time),
     /// Warnings about what may be a failure but was accepted, each with its reason code.
     pub(crate) doubts: Vec<(&'static str, String)>,
 }
@@ -174,7 +188,11 @@ impl ClusterProgress {
         let default_command_timeout = allowances.fold(DEFAULT_COMMAND_TIMEOUT, Span::max);
         let limits = ResponseLimits::of(plan);
         let recovery = limits.map_or(Span::ZERO, ResponseLimits::total);
+        let test_recovery =
+            if config.has_tests() { crate::external::recovery_limit(plan) } else { None };
         ClusterProgress {
+            test_recovery,
+            fault_time: (Span::ZERO, Time::ZERO),
             demand: limits.map_or(Demand::None, |_| Demand::Request),
             recovery,
             now: Span::ZERO,
@@ -191,7 +209,7 @@ impl ClusterProgress {
             stall_timeout: longest_start
                 + default_command_timeout
                 + PERMANENTLY_DOWN_AFTER
-                + recovery,
+                + recovery.max(test_recovery.unwrap_or_default()),
             default_command_timeout,
         }
     }
@@ -210,6 +228,25 @@ impl ClusterProgress {
         if let Some((origin, current)) = self.origin.zip(squall::current()) {
             self.now = origin + Span::nanos(current.time.as_nanos());
         }
+    }
+
+    /// Returns the time since the first boot.
+    pub(crate) fn elapsed(&self) -> Span {
+        self.now
+    }
+
+    /// Converts a time since the first boot to the run's time, which is 0 throughout the prelude.
+    pub(crate) fn time_at(&self, elapsed: Span) -> Time {
+        Time::ZERO + elapsed.saturating_sub(self.origin.unwrap_or(elapsed))
+    }
+
+    pub(crate) fn time(&self) -> Time {
+        self.time_at(self.now)
+    }
+
+    /// Returns the time since the first boot at which a node's status last changed.
+    pub(crate) fn status_since(&self, node: NodeId) -> Span {
+        self.members[node.index()].since
     }
 
     pub(crate) fn is_in_prelude(&self) -> bool {
@@ -500,7 +537,9 @@ fn assign_commands(config: &Config, roster: &Roster) -> Vec<AssignedCommand> {
             assignments.push(AssignedCommand { within: within.map(Span::from), ..new });
         }
     }
-    for Driver { name, on, command, every, within } in &config.drivers {
+    assignments.extend(suites::assign(config, roster));
+    let drivers = config.drivers.iter().filter(|it| !it.test);
+    for Driver { name, on, command, every, within, .. } in drivers {
         for node in select_nodes(on, roster) {
             let title = format!("the driver `{name}`");
             let new = AssignedCommand::new(CommandPurpose::Driver, name, title, node, command);

@@ -9,7 +9,21 @@ impl ClusterProgress {
     /// Returns the run's time at which a node last became ready after a boot.
     pub(crate) fn last_boot(&self) -> Time {
         let latest = self.members.iter().filter_map(|it| it.booted_at).max().unwrap_or_default();
-        Time::ZERO + latest.saturating_sub(self.origin.unwrap_or(latest))
+        self.time_at(latest)
+    }
+
+    /// Notices a fault that lasts into the calm, by the total time under faults.
+    pub(crate) fn record_fault_time(&mut self, total: Span) {
+        if self.fault_time.0 < total {
+            self.fault_time = (total, self.time());
+        }
+    }
+
+    /// Returns the time from which there is no fault and no booting node, as far as is known yet.
+    pub(crate) fn quiet_since(&self) -> Time {
+        let booted =
+            if self.has_booting_node() { self.time() + Span::secs(1) } else { self.last_boot() };
+        booted.max(Time::ZERO + self.storm).max(self.fault_time.1)
     }
 
     /// Returns true if a node is down, or is a spare that has not joined.
@@ -61,6 +75,9 @@ impl ClusterProgress {
     }
 
     pub(super) fn will_repeat(&self, driver: &AssignedCommand) -> bool {
+        if let Some(suite) = &driver.suite {
+            return !self.has_verdict(suite) && !self.has_lost_quorum();
+        }
         let is_needed = || {
             let is_early = |due| driver.last_start < due || self.has_booting_node();
             self.last_start_due().is_some_and(is_early) && !self.has_lost_quorum()
@@ -69,6 +86,9 @@ impl ClusterProgress {
     }
 
     pub(super) fn next_repetition(&self, driver: &AssignedCommand) -> Option<Span> {
+        if driver.is_ordinary_test() {
+            return self.next_test_start(driver.exited_at?, driver.every?);
+        }
         let next = driver.exited_at? + driver.every?;
         Some(
             self.last_start_due()

@@ -17,7 +17,7 @@ macro_rules! checks_tables {
     )+) => {
         /// `[checks]`: the properties to check.
         ///
-        /// The keys `responds_within` and `deny` have no fields. They are stored as a reserved
+        /// Some keys, such as `responds_within`, have no fields. They are stored as a reserved
         /// entry of `roles`, which bounds nothing.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(try_from = "ChecksFile", into = "ChecksFile")]
@@ -40,13 +40,17 @@ macro_rules! checks_tables {
             #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
             #[schemars(with = "Option<NonZeroSpan>")]
             responds_within: Option<Span>,
+            /// For `programs`: HTTP requests that squall repeats from outside, and that must work
+            /// again after the faults, such as `POST web:8080/orders item=1`.
+            #[serde(skip_serializing_if = "Vec::is_empty")]
+            requests: Vec<String>,
         }
 
         impl From<Checks> for ChecksFile {
             fn from(mut checks: Checks) -> ChecksFile {
-                let AddedChecks { deny, responds_within } = checks.added();
+                let AddedChecks { deny, responds_within, requests } = checks.added();
                 checks.set_added(&AddedChecks::default());
-                ChecksFile { $($field: checks.$field,)+ deny, responds_within }
+                ChecksFile { $($field: checks.$field,)+ deny, responds_within, requests }
             }
         }
 
@@ -54,12 +58,12 @@ macro_rules! checks_tables {
             type Error = &'static str;
 
             fn try_from(file: ChecksFile) -> Result<Checks, Self::Error> {
-                let ChecksFile { $($field,)+ deny, responds_within } = file;
+                let ChecksFile { $($field,)+ deny, responds_within, requests } = file;
                 let mut checks = Checks { $($field,)+ };
                 if checks.roles.keys().any(|role| role.starts_with(RESERVED_PREFIX)) {
                     return Err("a name must not begin with a NUL character");
                 }
-                checks.set_added(&AddedChecks { deny, responds_within });
+                checks.set_added(&AddedChecks { deny, responds_within, requests });
                 Ok(checks)
             }
         }
@@ -102,7 +106,8 @@ checks_tables! {
     pub final_reads: Option<TimeLimit>,
     /// For `programs`: reads and writes must succeed again after the faults. If none succeeded in
     /// the calm, clients retry for this long at the end of the run. Default: `true`, which means
-    /// the same duration as for `final_reads`.
+    /// the same duration as for `final_reads`. Without clients: 60s for `requests`, `ports` and
+    /// ordinary tests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovers_within: Option<TimeLimit>,
     /// For `programs` and `maelstrom`: whether the run continues without faults until every node is
@@ -126,6 +131,7 @@ const RESERVED_PREFIX: &str = "\0checks ";
 struct AddedChecks {
     deny: Vec<Denial>,
     responds_within: Option<Span>,
+    requests: Vec<String>,
 }
 
 impl Checks {
@@ -134,6 +140,13 @@ impl Checks {
     #[must_use]
     pub fn responds_within(&self) -> Option<Span> {
         self.added().responds_within
+    }
+
+    /// Returns the key `requests`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn requests(&self) -> Vec<String> {
+        self.added().requests
     }
 
     /// Returns the key `deny`.

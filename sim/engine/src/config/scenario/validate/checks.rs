@@ -94,11 +94,8 @@ impl Validator<'_> {
         } else if recovery && !info.recovery {
             let message = "`recovers_within` is for the protocol `programs`; use `progress_within`";
             ("recovers_within", message.to_string())
-        } else if recovery && no_clients && checks.responds_within().is_none() {
-            (
-                "recovers_within",
-                "there are no clients to serve, and `responds_within` is not set".to_string(),
-            )
+        } else if !info.recovery && !checks.requests().is_empty() {
+            ("requests", "`requests` is for the protocol `programs`".to_string())
         } else if checks.responds_within().is_some() && !info.recovery {
             let message = "`responds_within` is for the protocol `programs`; use `progress_within`";
             ("responds_within", message.to_string())

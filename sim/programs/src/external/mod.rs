@@ -1,0 +1,191 @@
+//! The external client, which sends the requests for `ports` and `checks.requests`.
+//!
+//! Its sockets are in the server's own network stack, so partitions do not cut it off, as with a
+//! port that Docker publishes. Each node's supervisor calls it around every tracer request.
+//! [`crate::health`] judges its results.
+
+mod request;
+mod route;
+
+pub(crate) use request::validate;
+pub(crate) use route::{Origin, Route};
+
+use crate::config::{Config, initial_nodes_of, kind_of};
+use crate::host::Run;
+use request::{Declared, Request};
+use squall::engine::plan::Plan;
+use squall::engine::scenario::Roster;
+use squall::engine::scenario::tables::TimeLimit;
+use squall::prelude::*;
+use squall_tracer::ipc::{Input, Response};
+
+const DEFAULT_RECOVERY: Span = Span::secs(60);
+const DEFAULT_TIMEOUT: Span = Span::secs(10);
+/// How long a route may take to work for the first time before the faults begin without it.
+const DISCOVERY: Span = Span::secs(30);
+/// How often a node looks whether the cluster is set up, before its first request.
+const POLL: Span = Span::millis(500);
+/// Ends the wait for a verdict if a node never stops booting.
+const MAX_EXTRA_WAIT: Span = Span::secs(600);
+
+/// Returns how long routes and ordinary tests may fail after the faults, or `None` for any time.
+pub(crate) fn recovery_limit(plan: &Plan) -> Option<Span> {
+    plan.checks.recovers_within.unwrap_or(TimeLimit::Within(DEFAULT_RECOVERY)).span(&plan.workload)
+}
+
+/// The times of type [`Span`] count from the first boot.
+#[derive(Default)]
+pub(crate) struct ExternalClient {
+    routes: Vec<Route>,
+    timeout: Span,
+    recovery: Option<Span>,
+    planned_end: Time,
+    /// When the cluster was found to be set up.
+    started_at: Option<Span>,
+}
+
+impl ExternalClient {
+    pub(crate) fn new(plan: &Plan, config: &Config, roster: &Roster) -> ExternalClient {
+        let mut routes: Vec<Route> = Vec::new();
+        let mut add = |node, port, request: Request, origin| {
+            if routes.iter().all(|it| (it.node, it.port, &it.request) != (node, port, &request)) {
+                routes.push(Route::new(node, port, request, origin));
+            }
+        };
+        for text in plan.checks.requests() {
+            // Checking the plan has reported any error.
+            let Ok(declared) = Declared::parse(&text, config, roster) else { continue };
+            for node in declared.nodes {
+                add(node, declared.port, declared.request.clone(), Origin::Declared);
+            }
+        }
+        for (kind, program) in &config.programs {
+            for node in initial_nodes_of(kind, roster) {
+                for (port, path) in request::find_health_paths(program) {
+                    add(node, port, Request::get(&path), Origin::HealthCheck);
+                }
+                for port in &program.ports {
+                    add(node, port.get(), Request::get("/"), Origin::Port);
+                }
+            }
+        }
+        ExternalClient {
+            routes,
+            timeout: plan.checks.responds_within().unwrap_or(DEFAULT_TIMEOUT),
+            recovery: recovery_limit(plan),
+            planned_end: Time::ZERO + plan.scenario.duration,
+            started_at: None,
+        }
+    }
+
+    pub(crate) fn has_routes(&self) -> bool {
+        !self.routes.is_empty()
+    }
+
+    /// Returns true once every route has worked, or has had its time to.
+    pub(crate) fn has_discovered(&self, run: &Run) -> bool {
+        let is_overdue = self.is_discovery_overdue(run.cluster().elapsed());
+        let is_settled = |it: &Route| it.has_worked() || self.is_unused_port(it);
+        is_overdue || self.routes.iter().all(is_settled)
+    }
+
+    fn is_discovery_overdue(&self, now: Span) -> bool {
+        self.started_at.is_some_and(|at| at + DISCOVERY <= now)
+    }
+
+    /// Returns true for a closed port, such as a debugger's, on a node that serves on another.
+    fn is_unused_port(&self, route: &Route) -> bool {
+        route.is_closed_port()
+            && self.routes.iter().any(|other| other.node == route.node && other.has_worked())
+    }
+
+    /// Returns true if the run must go on, because a route has neither recovered nor failed.
+    pub(crate) fn is_undecided(&self, run: &Run) -> bool {
+        let (Some(limit), true) = (self.recovery, self.has_routes()) else { return false };
+        let cluster = run.cluster();
+        let faults_end = cluster.quiet_since();
+        let is_open = |route: &Route| {
+            route.has_worked() && !cluster.is_lost(route.node) && route.judged != Some(faults_end)
+        };
+        self.routes.iter().any(is_open)
+            && cluster.time() < self.planned_end + limit + limit + MAX_EXTRA_WAIT
+    }
+
+    /// Records the requests that failed while `node` was down.
+    pub(crate) fn on_boot(&mut self, run: &Run, node: NodeId) {
+        for route in self.routes.iter_mut().filter(|it| it.node == node) {
+            route.record_downtime(&run.cluster());
+        }
+    }
+
+    /// Adds the inputs for the requests to `node` that are due.
+    pub(crate) fn send(&mut self, run: &Run, node: NodeId, inputs: &mut Vec<Input>) {
+        for route in self.routes.iter_mut().filter(|it| it.node == node) {
+            if run.cluster().is_set_up() {
+                self.started_at.get_or_insert(run.cluster().elapsed());
+                route.send_if_due(run, inputs);
+            }
+        }
+    }
+
+    /// Follows the responses of `node`. Returns a note for each route whose result has changed.
+    pub(crate) fn observe(
+        &mut self,
+        run: &Run,
+        node: NodeId,
+        response: &Response,
+        inputs: &mut Vec<Input>,
+    ) -> Vec<String> {
+        let (mut notes, mut added, cluster) = (Vec::new(), Vec::new(), run.cluster());
+        let is_overdue = self.is_discovery_overdue(cluster.elapsed());
+        self.routes.retain_mut(|route| {
+            if route.node != node {
+                return true;
+            }
+            let Some(ended) = route.observe(&cluster, response, self.timeout, inputs) else {
+                return true;
+            };
+            if !route.identify(&ended, is_overdue, &mut added) {
+                return false;
+            }
+            notes.extend(route.record(&cluster, ended));
+            let faults_end = cluster.quiet_since();
+            let has_failed = |limit| route.find_lasting_outage(faults_end, limit).is_some();
+            if route.is_final_request(self.planned_end)
+                && (route.has_recovered(faults_end) || self.recovery.is_some_and(has_failed))
+            {
+                route.judged = Some(faults_end);
+            }
+            true
+        });
+        self.routes.extend(added);
+        notes
+    }
+
+    /// Returns the time until the next request to `node`, or the next timeout.
+    pub(crate) fn time_until_due(&self, run: &Run, node: NodeId) -> Option<Span> {
+        let own = self.routes.iter().filter(|it| it.node == node);
+        let due = own.map(|route| route.next_wake(self.timeout)).min()?;
+        let cluster = run.cluster();
+        // On a fast clock, a timer of a few nanoseconds would not advance the run's time.
+        let remaining = due.saturating_sub(cluster.elapsed()).max(Span::micros(1));
+        Some(if cluster.is_set_up() { remaining } else { POLL })
+    }
+
+    /// Stops the client, and returns its routes.
+    pub(crate) fn finish(&mut self, run: &Run) -> Vec<Route> {
+        for node in run.roster.nodes().filter(|node| run.cluster().is_lost(*node)) {
+            self.on_boot(run, node);
+        }
+        while let Some(index) = self.routes.iter().position(|it| self.is_unused_port(it)) {
+            self.routes.remove(index);
+        }
+        std::mem::take(&mut self.routes)
+    }
+}
+
+/// Returns the name of a node's kind if the node is its only one, and otherwise the node's name.
+pub(crate) fn short_name(node: NodeId, roster: &Roster) -> String {
+    let kind = kind_of(node, roster);
+    if initial_nodes_of(kind, roster).eq([node]) { kind.to_string() } else { roster.name(node) }
+}

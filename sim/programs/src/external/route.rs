@@ -1,0 +1,291 @@
+//! Repeats one request to one node, one at a time and each on a new connection.
+
+use super::request::Request;
+use crate::address::{PROBE_ADDRESS, probe_id};
+use crate::host::{ClusterProgress, Run};
+use crate::requests::{Connection, Sample, Side, Status};
+use squall::prelude::*;
+use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response, TapEnd};
+use std::ops::Range;
+
+const REQUEST_INTERVAL: Span = Span::millis(500);
+/// A bare connection shows little, and makes some servers fork and log.
+const CONNECT_INTERVAL: Span = Span::secs(2);
+/// How many requests in a row must work to end an outage, so that a proxy tries its replicas.
+const RECOVERY_REQUESTS: usize = 10;
+/// How many bytes at the start of a response are kept.
+const PREFIX_SIZE: usize = 1024;
+/// A gRPC message with the `HealthCheckResponse` whose status is `NOT_SERVING`.
+const NOT_SERVING: &[u8] = &[0, 0, 0, 0, 2, 8, 2];
+const REFUSED: &str = "connection refused";
+
+/// Why the client has a route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// An entry of `checks.requests`.
+    Declared,
+    HealthCheck,
+    /// An entry of `ports`, which is tried with HTTP, then gRPC, and then a bare connection.
+    Port,
+    /// A gRPC health check on a port that has answered `GET /` with an error.
+    SecondProtocol,
+}
+
+struct Attempt {
+    id: ClientId,
+    sent: Span,
+    connection: Connection,
+    prefix: Vec<u8>,
+}
+
+/// The result of a request.
+pub(super) struct Ended {
+    sent: Span,
+    status: Status,
+    prefix: Vec<u8>,
+    is_established: bool,
+    is_timeout: bool,
+}
+
+pub(crate) struct Route {
+    pub(crate) node: NodeId,
+    pub(crate) port: u16,
+    pub(crate) origin: Origin,
+    pub(super) request: Request,
+    /// Whether the port is known to speak the protocol of `request`.
+    is_identified: bool,
+    /// When the next request begins, counted from the first boot. `None` is at once.
+    due: Option<Span>,
+    attempt: Option<Attempt>,
+    /// The requests from the first that has worked, or all while none has.
+    pub(crate) samples: Vec<Sample>,
+    /// The event at which each of `samples` ended.
+    pub(crate) events: Vec<EventId>,
+    /// The end of the faults for which the route has had enough requests for a verdict.
+    pub(crate) judged: Option<Time>,
+}
+
+impl Route {
+    pub(super) fn new(node: NodeId, port: u16, request: Request, origin: Origin) -> Route {
+        let is_identified = matches!(origin, Origin::Declared | Origin::HealthCheck);
+        let (due, attempt, samples, events, judged) = Default::default();
+        Route { node, port, origin, request, is_identified, due, attempt, samples, events, judged }
+    }
+
+    /// Returns the route without its server, such as `GET /`.
+    pub(crate) fn line(&self) -> String {
+        let (method, target) = self.request.line();
+        format!("{method} {target}").trim_end().to_string()
+    }
+
+    /// Returns the route as in `checks.requests`, such as `GET web:8080/`.
+    pub(crate) fn name(&self, server: &str) -> String {
+        let (method, target) = self.request.line();
+        let port = if self.port == 80 { String::new() } else { format!(":{}", self.port) };
+        format!("{method} {server}{port}{target}")
+    }
+
+    pub(crate) fn is_bare_connection(&self) -> bool {
+        self.request == Request::Connect
+    }
+
+    /// Returns true if the server has ever responded with anything but a server error.
+    pub(crate) fn has_worked(&self) -> bool {
+        self.samples.first().is_some_and(|first| first.failure().is_none())
+    }
+
+    pub(super) fn is_closed_port(&self) -> bool {
+        !self.is_identified && self.samples.last().and_then(Sample::failure) == Some(REFUSED)
+    }
+
+    fn interval(&self) -> Span {
+        if self.is_bare_connection() { CONNECT_INTERVAL } else { REQUEST_INTERVAL }
+    }
+
+    fn recovery_requests(&self) -> usize {
+        if self.is_bare_connection() { 1 } else { RECOVERY_REQUESTS }
+    }
+
+    pub(super) fn next_wake(&self, timeout: Span) -> Span {
+        self.attempt.as_ref().map_or(self.due.unwrap_or_default(), |it| it.sent + timeout)
+    }
+
+    pub(super) fn send_if_due(&mut self, run: &Run, inputs: &mut Vec<Input>) {
+        let now = run.cluster().elapsed();
+        // A request that was due while the node was paused has waited in its accept queue.
+        let sent = self.due.unwrap_or(now);
+        if self.attempt.is_some() || now < sent {
+            return;
+        }
+        let (id, port) = (probe_id(run.next_job_id()), self.port);
+        let (mut connection, bytes) = (Connection::default(), self.request.encode(port));
+        connection.feed(Side::Client, &bytes, Time::ZERO);
+        inputs.push(Input::Client(id, ClientAction::Connect { from: PROBE_ADDRESS, port }));
+        if !bytes.is_empty() {
+            inputs.push(Input::Client(id, ClientAction::Send(bytes)));
+        }
+        self.attempt = Some(Attempt { id, sent, connection, prefix: Vec::new() });
+    }
+
+    /// Returns the result of the running request if it has ended, and then closes its connection.
+    pub(super) fn observe(
+        &mut self,
+        cluster: &ClusterProgress,
+        response: &Response,
+        timeout: Span,
+        inputs: &mut Vec<Input>,
+    ) -> Option<Ended> {
+        let Attempt { id, sent, connection, prefix } = self.attempt.as_mut()?;
+        let mut is_closed = false;
+        for (_, event) in response.clients.iter().filter(|(other, _)| other == id) {
+            match event {
+                ClientEvent::Connected => connection.is_established = true,
+                ClientEvent::Data(bytes) => {
+                    prefix.extend(bytes.iter().take(PREFIX_SIZE - prefix.len()));
+                    connection.feed(Side::Server, bytes, Time::ZERO);
+                }
+                ClientEvent::Closed => is_closed = true,
+                _ => {}
+            }
+        }
+        if is_closed {
+            connection.close(TapEnd::ServerClosed, Time::ZERO);
+        }
+        let is_timeout = *sent + timeout <= cluster.elapsed();
+        let status = match connection.ended.first() {
+            _ if is_closed && !connection.is_established => Status::Failed(REFUSED.to_string()),
+            _ if is_timeout => Status::Failed(format!("no response within {timeout}")),
+            _ if self.request == Request::Connect && response.accepted.contains(id) => {
+                Status::Succeeded
+            }
+            Some(ended) if self.request == Request::GrpcHealth => {
+                health_status(&ended.status, prefix)
+            }
+            Some(ended) => ended.status.clone(),
+            None if is_closed => Status::Failed("connection closed".to_string()),
+            None => return None,
+        };
+        let Attempt { id, sent, connection, prefix } = self.attempt.take()?;
+        if !is_closed {
+            inputs.push(Input::Client(id, ClientAction::Close));
+        }
+        Some(Ended { sent, status, prefix, is_established: connection.is_established, is_timeout })
+    }
+
+    /// Learns the port's protocol from a result. Returns false if that is not the route's. Adds
+    /// the route to try next to `added`.
+    pub(super) fn identify(
+        &mut self,
+        ended: &Ended,
+        is_overdue: bool,
+        added: &mut Vec<Route>,
+    ) -> bool {
+        let (is_understood, next) = match self.request {
+            Request::Http { .. } => (ended.prefix.starts_with(b"HTTP/1."), Request::GrpcHealth),
+            // An HTTP/2 server begins with a SETTINGS frame.
+            Request::GrpcHealth => (matches!(*ended.prefix, [0, 0, _, 4, 0, ..]), Request::Connect),
+            Request::Connect => (true, Request::Connect),
+        };
+        let is_http = next == Request::GrpcHealth;
+        // An HTTP server may open its port long before it responds.
+        let may_be_starting = is_http && ended.is_timeout && ended.prefix.is_empty() && !is_overdue;
+        if self.is_identified || !ended.is_established || may_be_starting {
+            return true;
+        }
+        if !is_understood && self.origin == Origin::Port {
+            added.push(Route::new(self.node, self.port, next, Origin::Port));
+        } else if is_http && ended.status != Status::Succeeded {
+            added.push(Route::new(self.node, self.port, next, Origin::SecondProtocol));
+        }
+        self.is_identified =
+            is_understood && (self.origin == Origin::Port || ended.status == Status::Succeeded);
+        self.is_identified
+    }
+
+    /// Stores a result and schedules the next request. Returns a note if the result has changed.
+    pub(super) fn record(&mut self, cluster: &ClusterProgress, ended: Ended) -> Option<String> {
+        let has_changed = self.samples.last().is_some_and(|last| last.status != ended.status);
+        let result = match &ended.status {
+            Status::Succeeded => "succeeds",
+            Status::Rejected(error) | Status::Failed(error) => error,
+        };
+        let note = format!("{} from outside: {result}", self.line());
+        self.push(cluster, ended.sent..cluster.elapsed(), ended.status);
+        (has_changed && !cluster.is_in_prelude()).then_some(note)
+    }
+
+    fn push(&mut self, cluster: &ClusterProgress, span: Range<Span>, status: Status) {
+        let works = !matches!(status, Status::Failed(_));
+        self.due = Some(span.end + self.interval());
+        if cluster.is_in_prelude() && self.has_worked() && !works {
+            return;
+        }
+        if cluster.is_in_prelude() || works && !self.has_worked() {
+            (self.samples, self.events) = Default::default();
+        }
+        self.samples.push(Sample {
+            sent: cluster.time_at(span.start),
+            ended: Some(cluster.time_at(span.end)),
+            is_served: status == Status::Succeeded,
+            status,
+            is_long_poll: false,
+            is_named: false,
+        });
+        self.events.push(squall::current().map_or(EventId::BEGINNING, |it| it.event));
+    }
+
+    /// Records the failures since the node went down. A node that is down has no events.
+    pub(super) fn record_downtime(&mut self, cluster: &ClusterProgress) {
+        if let Some(Attempt { sent, .. }) = self.attempt.take() {
+            let end = cluster.status_since(self.node).max(sent);
+            self.push(cluster, sent..end, Status::Failed("connection reset".to_string()));
+        }
+        while let Some(due) = self.due.filter(|due| *due < cluster.elapsed()) {
+            self.push(cluster, due..due, Status::Failed(REFUSED.to_string()));
+        }
+    }
+
+    /// Returns true if no further request begins before `end`.
+    pub(super) fn is_final_request(&self, end: Time) -> bool {
+        self.samples.last().and_then(|it| it.ended).is_some_and(|at| end <= at + self.interval())
+    }
+
+    pub(super) fn has_recovered(&self, faults_end: Time) -> bool {
+        let is_good = |it: &&Sample| faults_end <= it.sent && it.failure().is_none();
+        self.samples.iter().rev().take_while(is_good).count() >= self.recovery_requests()
+    }
+
+    /// Returns the indices of the first outage that goes on for `limit` after the faults.
+    pub(crate) fn find_lasting_outage(
+        &self,
+        faults_end: Time,
+        limit: Span,
+    ) -> Option<Range<usize>> {
+        let (mut start, mut good) = (None, 0);
+        for (index, sample) in self.samples.iter().enumerate() {
+            good = if sample.failure().is_none() { good + 1 } else { 0 };
+            if good >= self.recovery_requests() {
+                start = None;
+            } else if good == 0 {
+                let first = *start.get_or_insert(index);
+                if self.samples[first].sent.max(faults_end) + limit <= sample.sent {
+                    return Some(first..index + 1);
+                }
+            }
+        }
+        None
+    }
+}
+
+/// A server without the health service still shows that it responds.
+fn health_status(call: &Status, received: &[u8]) -> Status {
+    match call {
+        Status::Failed(error) if error.starts_with("gRPC UNIMPLEMENTED") => {
+            Status::Rejected(error.clone())
+        }
+        Status::Succeeded if received.windows(NOT_SERVING.len()).any(|it| it == NOT_SERVING) => {
+            Status::Failed("NOT_SERVING".to_string())
+        }
+        other => other.clone(),
+    }
+}

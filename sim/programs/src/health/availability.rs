@@ -1,0 +1,248 @@
+//! Judges and summarises the routes of the external client.
+
+use super::suspects::{Suspect, Topic};
+use super::{LateFailure, Moment, Timeline, replicas_of};
+use crate::config::{Config, kind_of};
+use crate::external::{Origin, Route, short_name};
+use crate::host::Run;
+use crate::requests::{Sample, Status, count_samples};
+use squall::engine::run::Outcome;
+use squall::engine::scenario::{Roster, Waiver};
+use squall::engine::sim::{Outage, ProtocolWarning, RouteAvailability, RouteStats};
+use squall::engine::storm::Injection;
+use squall::prelude::*;
+use std::ops::Range;
+
+pub(super) struct Availability<'a> {
+    run: &'a Run,
+    pub(super) routes: Vec<Route>,
+    /// The faults that had an effect.
+    faults: Vec<Injection>,
+    end: Time,
+}
+
+impl<'a> Availability<'a> {
+    pub(super) fn new(run: &'a Run, outcome: &Outcome) -> Availability<'a> {
+        let faults = outcome.strikes.iter().filter(|it| outcome.why_not_injected(it).is_none());
+        let routes = run.external().finish(run);
+        Availability { run, routes, faults: faults.cloned().collect(), end: outcome.simulated }
+    }
+
+    pub(super) fn name(&self, route: &Route) -> String {
+        route.name(&short_name(route.node, &self.run.roster))
+    }
+
+    pub(super) fn stats(&self, seed: u64) -> Vec<RouteStats> {
+        let summarize = |route: &Route| RouteStats {
+            client: "outside".to_string(),
+            server: self.run.roster.name(route.node),
+            port: route.port,
+            route: route.line(),
+            is_load: true,
+            availability: Some(self.measure(route, seed)),
+            ..count_samples(&route.samples)
+        };
+        self.routes.iter().filter(|it| !it.samples.is_empty()).map(summarize).collect()
+    }
+
+    /// A route is unavailable from the start of a failed request to that of the next one.
+    fn measure(&self, route: &Route, seed: u64) -> RouteAvailability {
+        let (samples, mut first) = (&route.samples, 0);
+        let (name, observed) = (self.name(route), self.end.since(samples[0].sent));
+        let mut result = RouteAvailability { name, observed, ..RouteAvailability::default() };
+        for alike in samples.chunk_by(|a, b| a.failure().is_some() == b.failure().is_some()) {
+            let (start, next) = (alike[0].sent, first + alike.len());
+            if alike[0].failure().is_some() {
+                let length = samples.get(next).map_or(self.end, |it| it.sent).since(start);
+                let fault = self.preceding_fault(route, first).map(|it| self.describe(it));
+                result.unavailable += length;
+                let outage = Some(Outage { length, seed, start, fault });
+                result.longest_outage = result.longest_outage.max(outage);
+            }
+            first = next;
+        }
+        result
+    }
+
+    /// Returns the fault that began last before the request `index` failed. One that began since
+    /// the previous request comes first, and one that only causes delays last.
+    fn preceding_fault(&self, route: &Route, index: usize) -> Option<&Injection> {
+        let (previous, failed) = (&route.samples[index.checked_sub(1)?], &route.samples[index]);
+        self.faults.iter().filter(|it| Some(it.at) <= failed.ended).max_by_key(|it| {
+            let is_active = it.until.is_none_or(|end| previous.sent <= end);
+            let is_delay = matches!(it.kind.as_str(), "stall" | "dns");
+            let distance = it.at.as_nanos().abs_diff(failed.sent.as_nanos());
+            (!is_delay, is_active, it.at <= failed.sent, std::cmp::Reverse(distance))
+        })
+    }
+
+    fn describe(&self, fault: &Injection) -> String {
+        let roster = &self.run.roster;
+        let target = roster.find(&fault.whom).filter(|it| !it.is_client());
+        let whom = target.map_or_else(|| fault.whom.clone(), |node| short_name(node, roster));
+        let text = match fault.kind.as_str() {
+            "address" => format!("{whom} got a new address"),
+            "crash" => format!("{whom} crashed"),
+            "restart" => format!("{whom} was restarted"),
+            "pause" => format!("{whom} was paused"),
+            "connection" => format!("connections of {whom} broke"),
+            kind => format!("the fault \"{kind} {whom}\""),
+        };
+        format!("{text} at {}", format_seconds(fault.at))
+    }
+
+    /// Returns the routes that have worked, and then failed for `limit` after the faults.
+    pub(super) fn suspects(
+        &self,
+        config: &Config,
+        timeline: &Timeline,
+        limit: Span,
+    ) -> Vec<Suspect> {
+        let (roster, mut suspects) = (&self.run.roster, Vec::new());
+        let outage_of = |it: &Route| it.find_lasting_outage(timeline.faults_end, limit);
+        for route in self.checked_routes() {
+            let Some(outage) = outage_of(route) else { continue };
+            let replicas = replicas_of(route.node, config, roster);
+            let has_taken_over = |other: &Route| {
+                replicas.contains(&other.node)
+                    && other.node != route.node
+                    && other.name("") == route.name("")
+                    && outage_of(other).is_none()
+            };
+            if !self.checked_routes().any(has_taken_over) {
+                suspects.push(self.report(route, outage, timeline, limit));
+            }
+        }
+        suspects
+    }
+
+    fn checked_routes(&self) -> impl Iterator<Item = &Route> {
+        self.routes.iter().filter(|it| it.has_worked() && !self.run.cluster().is_lost(it.node))
+    }
+
+    fn report(
+        &self,
+        route: &Route,
+        outage: Range<usize>,
+        times: &Timeline,
+        limit: Span,
+    ) -> Suspect {
+        let (roster, samples) = (&self.run.roster, &route.samples[..outage.end]);
+        let last = &samples[outage.end - 1];
+        let unbroken = samples.iter().rposition(|it| it.failure().is_none()).map_or(0, |it| it + 1);
+        let is_partial = last.sent < samples[unbroken].sent + limit;
+        let first = if is_partial { outage.start } else { unbroken };
+        let error = last.failure().unwrap_or_default();
+        let problem = if is_partial {
+            let failed = samples[first..].iter().filter_map(Sample::failure).count();
+            format!("has failed {failed} of {} times ({error})", outage.len())
+        } else if error.starts_with('5') {
+            format!("has returned {error}")
+        } else {
+            format!("has failed ({error})")
+        };
+        let stale = self.run.health().requests.stale_address;
+        let stale = stale.filter(|it| times.faults_end + limit / 2 <= it.used_at);
+        let moved = self.faults.iter().find(|it| {
+            it.kind == "address"
+                && stale.is_some_and(|stale| roster.find(&it.whom) == Some(stale.owner))
+                && (is_partial || it.until >= Some(samples[first - 1].sent))
+        });
+        let fault = moved.or_else(|| self.preceding_fault(route, first));
+        let start = format_seconds(samples[first].sent);
+        let (name, since) = (self.name(route), fault.map_or(start.clone(), |it| self.describe(it)));
+        let mut sentence = format!("`{name}` {problem} since {since}");
+        if let Some(stale) = stale {
+            let [client, owner] = [stale.client, stale.owner].map(|it| short_name(it, roster));
+            sentence += &format!("; {client} still connects to the old address of {owner}");
+        }
+        sentence += &format!(
+            "; the faults ended at {}, and `checks.recovers_within` is {limit}",
+            format_seconds(times.faults_end)
+        );
+        let mut failure = PropertyFailure::new("outage", sentence);
+        failure.witnesses.extend(fault.map(|it| it.event));
+        // A trace has a note wherever the result changes.
+        let change = (first..outage.end).rfind(|it| samples[it - 1].status != samples[*it].status);
+        failure
+            .witnesses
+            .push(route.events[if is_partial { first } else { change.unwrap_or(first) }]);
+        let cause = route.name(kind_of(route.node, roster));
+        Suspect {
+            summary: format!("`{name}` {problem} since {start}"),
+            topic: if is_partial { Topic::FlawlessRoute(name) } else { Topic::Route(name) },
+            failure: LateFailure { property: "serves", cause, failure },
+        }
+    }
+
+    /// Returns what has been seen to work, for when the run is the control of another.
+    pub(super) fn passed(&self, timeline: &Timeline, limit: Span) -> Vec<Topic> {
+        let mut topics = Vec::new();
+        for route in self.checked_routes() {
+            if route.find_lasting_outage(timeline.faults_end, limit).is_none() {
+                topics.push(Topic::Route(self.name(route)));
+            }
+            if route.samples.iter().all(|it| it.failure().is_none()) {
+                topics.push(Topic::FlawlessRoute(self.name(route)));
+            }
+        }
+        topics
+    }
+
+    /// Returns the name of a route that has had too few requests after the faults for a verdict.
+    pub(super) fn find_unjudged(&self) -> Option<String> {
+        self.checked_routes().find(|it| it.judged.is_none()).map(|it| self.name(it))
+    }
+
+    /// Returns true if a request has succeeded. Bare connections count only if there is no other.
+    pub(super) fn has_success(&self) -> bool {
+        let has_requests = self.routes.iter().any(|it| !it.is_bare_connection());
+        self.routes.iter().any(|it| it.is_bare_connection() != has_requests && has_succeeded(it))
+    }
+
+    /// Describes a route that tests nothing. A 4xx is enough for one that the user has not named.
+    pub(super) fn describe_unserved(&self, config: &Config, roster: &Roster) -> Option<String> {
+        let is_served = |it: &Route| {
+            has_succeeded(it)
+                || it.has_worked() && it.origin != Origin::Declared && self.has_success()
+        };
+        let is_unserved = |route: &&Route| {
+            let replicas = replicas_of(route.node, config, roster);
+            let mut alike = self.routes.iter().filter(|it| it.name("") == route.name(""));
+            !alike.any(|it| replicas.contains(&it.node) && is_served(it))
+        };
+        let unserved = self.routes.iter().filter(is_unserved);
+        let route = unserved.min_by_key(|it| (it.origin != Origin::Declared, it.has_worked()))?;
+        let rejection = route.samples.iter().rfind(|it| it.failure().is_none());
+        let result = match rejection.or(route.samples.last()).map(|it| &it.status) {
+            Some(Status::Rejected(error) | Status::Failed(error)) => error,
+            _ => "no response",
+        };
+        let hint = if route.has_worked() && route.origin != Origin::Declared {
+            let kind = kind_of(route.node, roster);
+            format!("; name one that does, as in --request 'GET {kind}:{}/PATH'", route.port)
+        } else {
+            String::new()
+        };
+        Some(format!("`{}` never succeeded ({result}){hint}", self.name(route)))
+    }
+
+    /// Warns about a route that tests nothing, unless it only gets a 4xx beside other load.
+    pub(super) fn warning(&self, config: &Config, has_other_load: bool) -> Option<ProtocolWarning> {
+        let is_fine = |it: &Route| it.has_worked() && it.origin != Origin::Declared;
+        if has_other_load && self.routes.iter().all(is_fine) {
+            return None;
+        }
+        let sentence = self.describe_unserved(config, &self.run.roster)?;
+        Some(Moment::START.warning(Waiver::UnservedRoute.name(), sentence, 1))
+    }
+}
+
+fn has_succeeded(route: &Route) -> bool {
+    route.samples.iter().any(Sample::has_succeeded)
+}
+
+pub(super) fn format_seconds(time: Time) -> String {
+    let tenths = time.as_nanos() / 100_000_000;
+    format!("{}.{} s", tenths / 10, tenths % 10)
+}

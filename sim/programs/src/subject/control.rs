@@ -1,0 +1,56 @@
+//! Runs a plan again without its faults, to see whether they are what caused a failure.
+
+use super::plan_config::STRACE_KEY;
+use crate::health::{Findings, Topic};
+use squall::engine::plan::Plan;
+use squall::engine::run::Outcome;
+use squall::engine::subject::PlanError;
+use squall::prelude::{Span, Time};
+
+/// How much longer than the run a job may take in the control. Faults can cut its work short.
+const JOB_ALLOWANCE: Span = Span::secs(120);
+
+/// Runs a plan, and returns what has worked in it.
+type Runner<'a> = &'a dyn Fn(&Plan) -> Result<Vec<Topic>, PlanError>;
+
+/// Turns each suspect into the run's violation or into a warning.
+pub(super) fn judge(
+    plan: &Plan,
+    findings: Findings,
+    outcome: &mut Outcome,
+    run: Runner<'_>,
+) -> Result<(), PlanError> {
+    let Findings { suspects, has_faults, .. } = findings;
+    let length = outcome.simulated.since(Time::ZERO);
+    let mut passed = Vec::new();
+    if has_faults && !suspects.is_empty() {
+        passed = run(&without_faults(plan, length))?;
+    }
+    for suspect in suspects {
+        let mut needs_faults = passed.contains(&suspect.topic);
+        if needs_faults && matches!(suspect.topic, Topic::Service(_)) {
+            let longer = without_faults(plan, length + JOB_ALLOWANCE);
+            needs_faults = run(&longer)?.contains(&suspect.topic);
+        }
+        if needs_faults {
+            suspect.confirm(outcome);
+            break;
+        }
+        suspect.dismiss(outcome);
+    }
+    plan.checks.remove_allowed(&mut outcome.oversights);
+    Ok(())
+}
+
+/// The control lasts as long as the extended run, because a service can also fail with age.
+fn without_faults(plan: &Plan, length: Span) -> Plan {
+    let mut control = Plan { faults: Vec::new(), overrides: Vec::new(), ..plan.clone() };
+    let extension = length.saturating_sub(plan.scenario.duration);
+    control.scenario.duration += extension;
+    control.scenario.calm += extension;
+    if let Some(config) = control.config.as_object_mut() {
+        config.remove("keep");
+        config.remove(STRACE_KEY);
+    }
+    control
+}
