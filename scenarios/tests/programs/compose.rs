@@ -78,7 +78,7 @@ pub(crate) fn services_are_translated_and_other_keys_are_listed() {
         ready = { port = 80 }
         copy."conf.d" = "conf"
         command = ["./bin/orders", "--config", "/srv/orders/main conf", "--level", "info"]
-        ready = { port = 8080, http = "/health", timeout = "5s", within = "60s" }
+        ready = { port = 8080, http = "/health", loopback = true, timeout = "5s", within = "60s" }
         after = ["shop-cache", "migrate"]
         restart = "on-failure"
         fail_on = ["{panic}"]
@@ -160,6 +160,8 @@ pub(crate) fn bad_input_is_one_error_with_its_line_and_writes_nothing() {
         ("x-squal: {}", "unknown key `x-squal`"),
         ("ports: [http]", "expected a port"),
         ("restart: sometimes", "expected no, always"),
+        ("ulimits: { nofile: many }", "expected a whole number"),
+        ("network_mode: service:b", "`a` depends on `b`, which is not started"),
         ("scale: -1", "expected a whole number"),
         ("stop_grace_period: 5", "expected a duration"),
     ];
@@ -207,8 +209,8 @@ pub(crate) fn files_are_merged_as_compose_merges_them() {
         aliases = ["primary", "writer"]
         environment.FROM_FILE = "base"
         environment.OVERRIDDEN = "override"
-        copy."/etc/base" = "team/conf"
-        copy."/etc/base" = "base/conf"
+        mounts."/etc/base" = "./team/conf"
+        mounts."/etc/base" = "./base/conf"
         entrypoint = ["three"]
         volumes = ["/var/data"]"#,
     );
@@ -218,7 +220,7 @@ pub(crate) fn files_are_merged_as_compose_merges_them() {
         r#"command = ["migrate", "parts"]
         environment.OUTER = "outer"
         environment.INNER = "db"
-        copy."/run/secrets/schema" = "db/schema.sql""#,
+        mounts."/run/secrets/schema" = "./db/schema.sql""#,
     );
     assert_has_lines(
         &describe("values"),
@@ -244,7 +246,7 @@ services:
         &project.translate().1,
         r#"copy.conf = "conf"
     ready = { command = ["/bin/sh", "-c", "curl -s localhost"], timeout = "1s", within = "93s" }
-        ready = { port = 80, http = "/a", timeout = "20s", within = "150s" }
+        ready = { port = 80, http = "/a", loopback = true, timeout = "20s", within = "150s" }
         command = ["sleep", "9"]"#,
     );
 }
@@ -265,7 +267,6 @@ volumes: { data: { external: true } }
         "3: not simulated: a.volumes (/var/run/docker.sock is outside the project)",
         "4: not simulated: b.extra_hosts (`db` is not a service)",
         "5: not simulated: volumes.data.external",
-        "3: nodes cannot share `data`: each node of a, b has its own",
     ];
     assert_eq!(warnings, expected);
 }
@@ -351,15 +352,16 @@ x-squall: { faults: [{ at: 1s, nodes: app, crash: { down: 1s } }] }
         done
         for path in /run/new /data/cache/new /declared/new; do [ ! -e $path ]; echo >$path; done
         for path in /data/new /conf/state/new /settings; do echo x >>$path; done
-        sync; echo kept $(cat /data/new /conf/state/new /run/secrets/key); sleep 9999";
+        sync; echo kept $(cat /data/new /conf/state/new /run/secrets/key /settings); sleep 9999";
     let scripts = [("bin/main".into(), script.into()), ("run/new".into(), String::new())];
     let project = Project::new("mounts", compose).with("conf/settings", "on\n");
     let project = project.with_image(&json!({"Volumes": {"/declared": {}}}), &scripts);
     let output = project.expect(0, "run compose.yaml --seed 1 --logs");
-    for text in ["kept x x x x on", "Read-only file system", "app.tmpfs (the option `size=1m`)"] {
+    for text in
+        ["kept x x x x on x x on x x", "Read-only file system", "app.tmpfs (the option `size=1m`)"]
+    {
         assert!(output.contains(text), "{text}: {output}");
     }
-    assert_eq!(output.matches("each boot resets conf/settings").count(), 1, "{output}");
     let output = project.expect(2, "run compose.yaml --set config.programs.app.read_only=['/no']");
     assert!(output.contains("mount /no: the node has no such file"), "{output}");
 }

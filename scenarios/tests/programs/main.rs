@@ -2,6 +2,7 @@
 //! reported as ignored. With `SQUALL_REQUIRE_TRACING=1`, they run and fail instead.
 
 mod compose;
+mod containers;
 mod diagnostics;
 mod health;
 mod images;
@@ -29,6 +30,18 @@ fn is_tracing_forbidden() -> bool {
     let doctor = Command::new(env!("CARGO_BIN_EXE_squall")).arg("doctor").output();
     let report = doctor.expect("squall starts").stdout;
     String::from_utf8_lossy(&report).contains("programs cannot run here")
+}
+
+fn container_trials() -> impl IntoIterator<Item = Trial> {
+    trials![
+        containers::files_outlast_all_faults_but_those_that_recreate,
+        containers::writes_before_time_0_are_durable_except_in_older_plans,
+        containers::bind_mounts_keep_their_attributes_and_can_contain_volumes,
+        containers::nodes_share_the_files_locks_and_sockets_of_a_volume,
+        containers::sidecar_and_health_check_reach_the_loopback_interface,
+        containers::habits_of_compose_files_and_entrypoints_work,
+        containers::image_saved_on_another_platform_is_found_in_its_index,
+    ]
 }
 
 fn main() -> ExitCode {
@@ -89,6 +102,7 @@ fn main() -> ExitCode {
     #[expect(clippy::disallowed_methods, reason = "configures the tests, not a run")]
     let required = std::env::var_os("SQUALL_REQUIRE_TRACING").is_some_and(|value| value == "1");
     let skip = !required && is_tracing_forbidden();
+    let traced = traced.into_iter().chain(container_trials());
     let trials = untraced.into_iter().chain(traced.map(|trial| trial.with_ignored_flag(skip)));
     libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
 }

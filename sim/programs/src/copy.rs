@@ -6,9 +6,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// The size limit for one `copy` entry, in bytes. The files are read again at every boot.
-const MAX_BYTES: u64 = 256 << 20;
+pub(crate) const MAX_BYTES: u64 = 256 << 20;
 /// The limit on the number of files and directories in one `copy` entry.
-const MAX_ENTRIES: usize = 50_000;
+pub(crate) const MAX_ENTRIES: usize = 50_000;
 
 /// A regular file or an empty directory.
 pub(crate) struct HostFile {

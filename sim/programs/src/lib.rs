@@ -22,6 +22,7 @@ mod http1;
 mod image;
 mod log_patterns;
 pub mod maelstrom;
+mod mounts;
 mod needs;
 mod placeholders;
 mod preview;

@@ -166,7 +166,7 @@ fn reject_misplaced(files: &NodeFiles<'_>, path: &Path, top: &Path, depth: u32) 
 struct NodeFiles<'a> {
     image: Option<&'a Image>,
     working_dir: PathBuf,
-    /// The destinations and sources of `copy`.
+    /// The destinations and sources of `copy` and of bind mounts.
     copies: Vec<(PathBuf, &'a Path)>,
 }
 
@@ -175,7 +175,12 @@ impl<'a> NodeFiles<'a> {
         let own = program.working_dir.as_deref();
         let dir = image.map_or(Some("srv"), |it| own.or(it.config.working_dir.as_deref()));
         let working_dir = Path::new("/").join(dir.unwrap_or_default());
-        let copies = program.copy.iter().map(|(to, from)| (working_dir.join(to), Path::new(from)));
+        let binds = program.mounts.iter().filter(|(_, from)| crate::mounts::is_host_path(from));
+        let copies = program
+            .copy
+            .iter()
+            .chain(binds)
+            .map(|(to, from)| (working_dir.join(to), Path::new(from)));
         NodeFiles { image, copies: copies.collect(), working_dir }
     }
 

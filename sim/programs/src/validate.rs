@@ -33,6 +33,12 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
     for (kind, program) in &config.programs {
         validate_program(&["config", "programs", kind], program, &roster)?;
         validate_container(&["config", "programs", kind], program, &roster)?;
+        if let Some(main) = &program.sidecar_of
+            && config.programs.get(main).is_none_or(|main| main.sidecar_of.is_some())
+        {
+            let message = format!("`{main}` must be a kind of node that is not a sidecar itself");
+            return invalid(&["config", "programs", kind, "sidecar_of"], message);
+        }
         if program.healthcheck.is_some() && program.ready.is_none() && !program.has_image() {
             return invalid(
                 &["config", "programs", kind, "healthcheck"],
@@ -149,6 +155,8 @@ fn validate_container(
         ("entrypoint", program.entrypoint.is_some()),
         ("working_dir", program.working_dir.is_some()),
         ("volumes", !program.volumes.is_empty()),
+        ("mounts", !program.mounts.is_empty()),
+        ("recreate_on", program.recreate_on.is_some()),
         ("tmpfs", !program.tmpfs.is_empty()),
         ("read_only", !program.read_only.is_empty()),
     ] {
@@ -165,7 +173,18 @@ fn validate_container(
     if let Some(path) = program.working_dir.as_ref().filter(|path| !path.starts_with('/')) {
         return invalid("working_dir", format!("`{path}` must be an absolute path"));
     }
+    for (target, source) in &program.mounts {
+        if source.is_empty() || source.contains('/') && !crate::mounts::is_host_path(source) {
+            return invalid(
+                "mounts",
+                format!("`{source}` must be a name, or begin with `.` or `/`"),
+            );
+        } else if program.tmpfs.contains(target) {
+            return invalid("mounts", format!("`{target}` is in both `mounts` and `tmpfs`"));
+        }
+    }
     for (key, paths, what) in [
+        ("mounts", &program.mounts.keys().cloned().collect::<Vec<_>>(), "a mount"),
         ("volumes", &program.volumes, "a volume"),
         ("tmpfs", &program.tmpfs, "a tmpfs"),
         ("read_only", &program.read_only, "read-only"),
@@ -175,8 +194,7 @@ fn validate_container(
             if !path.starts_with('/') || path.contains(':') {
                 return invalid(key, format!("`{path}` must be one absolute path, such as /data"));
             } else if let (_, ["dev" | "proc" | "sys", ..])
-            | ("volumes" | "tmpfs", [] | ["etc"])
-            | ("volumes", ["run"]) = (key, &names[..])
+            | ("mounts" | "volumes" | "tmpfs", [] | ["etc"]) = (key, &names[..])
             {
                 return invalid(key, format!("`{path}` cannot be {what}"));
             }

@@ -18,6 +18,8 @@ pub use crate::interleaving::{CodePoint, DelayScript, InvalidCodePoint, RareSite
 pub use crate::net::faults::{
     ConnectionAction, ConnectionFault, DnsFault, NetworkEvent, NetworkRules,
 };
+#[doc(hidden)]
+pub use crate::net::sidecars::NetworkGroup;
 pub use crate::net::{Datagram, Packet, Segment, SegmentKind, TapEnd, TapEvent, TcpSettings};
 
 /// The settings of a whole run.
@@ -47,6 +49,9 @@ pub struct Settings {
     pub measures_coverage: bool,
     /// Whether a node may have a [`Container`], for which the tracer needs subordinate ids.
     pub has_images: bool,
+    /// Whether nodes share a [`Mount`], so that a node depends on more than its own requests.
+    #[doc(hidden)]
+    pub has_shared_mounts: bool,
 }
 
 /// The behaviour of a node's disk.
@@ -244,6 +249,9 @@ pub enum Input {
     BreakConnections(ConnectionFault),
     /// Replaces the node's names and active network faults, until its next boot.
     NetworkRules(NetworkRules),
+    /// Makes everything on the node's disk durable at once.
+    #[doc(hidden)]
+    SyncDisk,
 }
 
 /// The configuration with which a node boots.
@@ -287,7 +295,7 @@ pub struct Boot {
     pub container: Option<Container>,
 }
 
-/// The root file system of a node that runs an image. Each boot begins with the image's files.
+/// The root file system of a node that runs an image.
 ///
 /// [`Boot::user`] is then a user of the image, with an optional `:group`, and defaults to root. The
 /// paths in [`Boot::files`] are absolute or relative to `working_dir`.
@@ -308,6 +316,34 @@ pub struct Container {
     pub read_only: Vec<String>,
     /// The paths that get a mount of their own if they are below one of `read_only`.
     pub writable: Vec<String>,
+    /// Whether the next boot may have `is_restarted`.
+    #[doc(hidden)]
+    pub may_restart: bool,
+    /// Whether this boot keeps the previous boot's changes to the image.
+    #[doc(hidden)]
+    pub is_restarted: bool,
+    /// The bind mounts and named volumes, which are the same in all boots of a node.
+    #[doc(hidden)]
+    pub mounts: Vec<Mount>,
+}
+
+/// A file or directory from the cache that is mounted in a container. Its changes are in memory.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Mount {
+    /// The absolute path in the container.
+    pub target: String,
+    /// The cache directory of the image or the host copy that has the initial contents.
+    pub origin: PathBuf,
+    /// The path of the contents in `origin`.
+    pub path: String,
+    /// The uid and gid of the directory that is created if `origin` lacks `path`.
+    pub owner: (u32, u32),
+    /// All mounts with the same name have the same files, on any node.
+    pub shared_name: Option<String>,
+    /// Whether the contents are copied to a volume on the node's disk instead.
+    pub is_on_disk: bool,
 }
 
 impl Boot {
@@ -363,7 +399,7 @@ pub struct Command {
 pub enum ClientAction {
     /// Opens a TCP connection from the client's address to a port of the node.
     Connect {
-        /// The client's address, which must be in 10.1.0.0/16.
+        /// The client's address, which must be in 10.1.0.0/16 or be 127.0.0.1.
         from: Ipv4Addr,
         /// The server's port.
         port: u16,
@@ -586,6 +622,9 @@ pub enum Warning {
     /// A loop with a yield point was too long to be searched for spin locks, so its thread may hold
     /// one whenever it yields.
     LongLoop,
+    /// A program synced a file in this directory, which outlasts a boot but is not on the disk.
+    #[doc(hidden)]
+    SyncOutsideDisk(String),
 }
 
 /// What a node did during a request.

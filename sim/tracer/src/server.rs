@@ -82,6 +82,7 @@ impl Server {
             handles: HandleListener::bind(&host.scratch().join("handles"))?,
             pid_namespace_depth: status.nspid.map_or(1, |ids| ids.len()),
             cpuid: RefCell::default(),
+            files: RefCell::default(),
             coverage: RefCell::new(settings.measures_coverage.then(Coverage::default)),
             settings,
             host,
@@ -141,6 +142,9 @@ impl Server {
             if let Some(keep) = &self.keep {
                 let top = if node.boot.container.is_some() { "" } else { "srv" };
                 keep.save(&node.boot.name, &node.volumes.disk().join(top))?;
+                for (target, changes) in node.volumes.mount_changes() {
+                    keep.save(&format!("{}/{}", node.boot.name, target.display()), &changes)?;
+                }
             }
         }
         self.shared.log.as_ref().map_or(Ok(()), |log| log.borrow_mut().finish())

@@ -312,6 +312,11 @@ pub(crate) fn bad_settings_are_one_error_with_their_line() {
         ("command = ['sh']\nvolumes = ['/data']", 9, "`volumes` needs an `image`"),
         ("image = 'image'\nvolumes = ['db:/data']", 9, "must be one absolute path"),
         ("image = 'image'\nvolumes = ['/proc/1']", 9, "cannot be a volume"),
+        ("image = 'image'\nmounts.'/a' = './absent'", 9, "cannot mount ./absent: No such file"),
+        ("image = 'image'\nmounts.'/a' = 'conf/a'", 9, "must be a name, or begin with"),
+        ("image = 'image'\nmounts.'/etc' = 'a'", 9, "cannot be a mount"),
+        ("image = 'image'\nrecreate_on = ['pause']", 9, "`pause`"),
+        ("image = 'image'\nsidecar_of = 'node'", 9, "not a sidecar itself"),
         ("image = 'image'\nworking_dir = 'app'", 9, "must be an absolute path"),
         ("image = 'image'\nstop_signal = 'HALT'", 9, "`HALT` is not a signal"),
     ] {

@@ -11,7 +11,7 @@ pub(crate) mod released;
 pub use code_points::CodePoints;
 pub use commands::{Driver, FinalCheck, Restart, Setup, Start};
 pub(crate) use commands::{initial_nodes_of, kind_of, select_nodes};
-pub(crate) use program::{Program, parse_signal};
+pub(crate) use program::{Program, Shutdown, parse_signal};
 pub(crate) use ready::Ready;
 
 use crate::workloads::Workload;

@@ -72,10 +72,17 @@ pub(crate) struct Program {
     /// Replaces the image's `WORKDIR`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) working_dir: Option<String>,
-    /// The directories of the image that are on the node's disk, besides its own `VOLUME`s. Each
-    /// boot resets all other files.
+    /// The directories of the image that are on the node's disk, besides its own `VOLUME`s.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) volumes: Vec<String>,
+    /// Bind mounts and named volumes, as a map from target to source. A source that begins with `.`
+    /// or `/` is a path of the host, which never changes. Nodes with the same source share it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) mounts: BTreeMap<String, String>,
+    /// The faults that recreate the container, which resets its files outside `volumes` and
+    /// `mounts`. Default: all of `crash`, `restart` and `address`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) recreate_on: Option<Vec<Shutdown>>,
     /// Directories that are in memory and empty at each boot, even inside a volume.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) tmpfs: Vec<String>,
@@ -103,6 +110,9 @@ pub(crate) struct Program {
     /// A fixed IPv4 address for the only node of this kind.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<Ipv4Addr>,
+    /// The kind whose first node shares its ports and its loopback interface with this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sidecar_of: Option<String>,
     /// The directory on the node that has Antithesis test templates, or `""` for none. Default:
     /// `/opt/antithesis/test/v1` with `image`, if that exists.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -122,6 +132,18 @@ pub(crate) struct Program {
     /// `checks.responds_within` also checks for requests from other programs, such as `/` for all.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) routes: Vec<String>,
+}
+
+/// A kind of fault that takes a node down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Shutdown {
+    /// A kill or a power loss.
+    Crash,
+    /// The fault `restart`.
+    Restart,
+    /// The fault `address`.
+    Address,
 }
 
 impl Program {

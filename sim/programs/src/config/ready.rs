@@ -18,6 +18,9 @@ pub(crate) struct Ready {
     /// The program is ready when a `GET` of this path on `port` returns a status from 200 to 399.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) http: Option<String>,
+    /// Whether the request of `http` goes to 127.0.0.1, and does not come from outside the node.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) loopback: bool,
     /// The program is ready when this command exits with status 0 on its node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) command: Option<Vec<String>>,
@@ -50,6 +53,9 @@ impl Program {
         }
         if ready.timeout.is_some() && !is_probed && !self.has_image() {
             return Some("has `timeout`, but neither `http` nor `command`");
+        }
+        if ready.loopback && ready.http.is_none() {
+            return Some("has `loopback` but no `http`");
         }
         if ready.completes && self.restart == Restart::Always {
             return Some("has `completes`, which `restart = \"always\"` contradicts");

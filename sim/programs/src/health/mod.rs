@@ -110,7 +110,7 @@ impl Health {
         response: &mut Response,
     ) {
         self.now = self.now.max(Moment::now().at);
-        self.network.observe(node, request, response);
+        self.network.observe(run, node, request, response);
         self.listeners.observe(node, request, response);
         if request.inputs.iter().any(|input| matches!(input, Input::Boot(_))) {
             self.requests.reset(run, node, self.now);

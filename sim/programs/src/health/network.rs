@@ -1,6 +1,7 @@
 //! Notices whether nodes exchange packets at all, and whether connections fail because a server is
 //! bound only to the loopback interface.
 
+use crate::host::Run;
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
 use squall::sorted::{VecMap, VecSet};
@@ -35,12 +36,23 @@ pub(crate) struct Network {
 
 impl Network {
     /// Observes a tracer request for `node`, and its response.
-    pub(crate) fn observe(&mut self, node: NodeId, request: &Request, response: &Response) {
+    pub(crate) fn observe(
+        &mut self,
+        run: &Run,
+        node: NodeId,
+        request: &Request,
+        response: &Response,
+    ) {
         if !response.packets.is_empty() {
             self.senders.insert(node);
         }
+        let local_peers = run.containers.borrow().local_peers(node, &run.addresses.borrow());
         for input in &request.inputs {
             let (number, is_tcp) = match input {
+                Input::Client(_, ClientAction::Connect { from, .. }) if from.is_loopback() => {
+                    continue;
+                }
+                Input::Packet(packet) if local_peers.contains(packet.source().ip()) => continue,
                 Input::Client(_, ClientAction::Connect { port, .. }) => (*port, true),
                 Input::Packet(packet @ Packet::Tcp(segment))
                     if segment.kind() == SegmentKind::Syn =>

@@ -303,6 +303,7 @@ impl Machine {
     }
 
     pub(super) fn wipe(&mut self, run: &Run, backup: Option<Span>) -> KernelActivity {
+        run.containers.borrow_mut().remove(self.id);
         let backup_time = backup.map(|age| self.clock.monotonic.saturating_sub(age.as_nanos()));
         self.initialized_at.take_if(|at| backup_time.is_none_or(|time| time < *at));
         if self.state != State::NeverBooted {
@@ -348,6 +349,7 @@ impl Machine {
         self.network.add_rules(self.id, run, &mut request.inputs);
         let mut response = run.request(&request);
         self.network.observe(run, &response.network);
+        run.containers.borrow_mut().observe(self.id, &response);
         self.unfinished.observe(&request, &response);
         self.surveyed = None;
         self.effective_faults = std::mem::take(&mut response.effective_faults);

@@ -2,6 +2,7 @@
 //! run.
 
 pub(crate) mod branch;
+mod containers;
 pub(crate) mod coverage;
 pub(crate) mod dumps;
 mod epilogue;
@@ -26,9 +27,10 @@ pub(crate) use progress::{
 };
 pub(crate) use protocol::{OperationOf, ProgramProtocol};
 pub(crate) use run::Run;
-pub(crate) use settings::{TracerOptions, can_lose_power};
+pub(crate) use settings::{TracerOptions, can_lose_power, may_have_disk_faults};
 
 use crate::assertions;
+use crate::config::Shutdown;
 use crate::process::Timer;
 use squall::engine::crash_points::CrashStates;
 use squall::engine::effect::StagedEffects;
@@ -135,6 +137,7 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
     }
 
     fn request_stop(&mut self, node: NodeId) {
+        self.run.containers.borrow_mut().record_shutdown(node, Shutdown::Restart);
         if let Some(node) = &mut self.nodes[node.index()] {
             P::process(node).request_stop();
         }

@@ -4,6 +4,7 @@
 use super::machine::KernelActivity;
 use super::{Machine, Run};
 use crate::address::{Addresses, hosts_file};
+use crate::config::Shutdown;
 use squall::engine::machine::{FaultNotice, FaultPhase};
 use squall::engine::scenario::fault::{self, Connection, Dns};
 use squall::prelude::*;
@@ -70,6 +71,7 @@ pub(super) fn apply_address(
     let mut activity = machine.run_kernel(run, Vec::new());
     let (node, mut addresses) = (machine.id(), run.addresses.borrow_mut());
     if notice.phase == FaultPhase::Begin {
+        run.containers.borrow_mut().record_shutdown(node, Shutdown::Address);
         let old = addresses.current(node);
         addresses.renew(node);
         let (name, new) = (run.roster.name(node), addresses.current(node));
@@ -127,7 +129,7 @@ impl NetworkFaults {
     /// Adds the current rules to a tracer request if the node's stack does not have them.
     pub(super) fn add_rules(&mut self, node: NodeId, run: &Run, inputs: &mut Vec<Input>) {
         let boot = inputs.iter().rposition(|input| matches!(input, Input::Boot(_)));
-        let version = Some(run.addresses.borrow().version());
+        let version = Some(run.addresses.borrow().version() + run.containers.borrow().port_changes);
         if std::mem::replace(&mut self.version, version) != version || boot.is_some() {
             let rules = self.rules(node, run, &run.addresses.borrow());
             inputs.insert(boot.map_or(0, |index| index + 1), Input::NetworkRules(rules));
@@ -155,6 +157,7 @@ impl NetworkFaults {
                 }
             }
         }
+        rules.groups = run.containers.borrow().network_groups(addresses);
         rules.fixed_addresses = addresses.fixed();
         rules.hosts = stale.cloned().unwrap_or_else(|| hosts_file(&run.roster, addresses));
         rules

@@ -1,9 +1,10 @@
 //! The state that all nodes of a run share: the tracer, the machines, and errors and warnings.
 
 use super::branch::CommandTap;
+use super::containers::Containers;
 use super::frames::innermost_function;
 use super::interleaving::Interleaving;
-use super::settings::{TracerOptions, tracer_settings};
+use super::settings::{TracerOptions, has_disk_faults, tracer_settings};
 use super::tracers::{LeasedTracer, snapshot_memory};
 use super::{ClusterProgress, Machine};
 use crate::address::Addresses;
@@ -44,6 +45,8 @@ pub(crate) struct Run {
     pub(crate) calm_start: Time,
     /// Whether the plan has a fault that fills a disk.
     pub(crate) can_fill_disk: bool,
+    has_disk_faults: bool,
+    pub(crate) containers: RefCell<Containers>,
     /// The cause of the latest violation of the property `runs`, such as a program's panic message.
     /// Sweeps use the cause to tell apart crashes that have the same reason code.
     pub(crate) failure_cause: RefCell<Option<String>>,
@@ -125,6 +128,8 @@ impl Run {
         let is_inspected = cores.as_ref().is_some_and(|cores| cores.includes_failed_exits);
         settings.disk.can_lose_power |= has_change_steps || is_inspected;
         settings.cores = cores;
+        let containers = Containers::new(config, &roster)?;
+        settings.has_shared_mounts = containers.has_shared_mounts();
         let tracer = LeasedTracer::start(&settings, snapshot_memory()?);
         let mut tracer = tracer.map_err(|error| setup_error(&error))?;
         let handle = tracer.get().handle().map_err(|error| setup_error(&error))?;
@@ -140,6 +145,8 @@ impl Run {
             duration,
             calm_start: Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm),
             can_fill_disk: settings.disk.can_fill,
+            has_disk_faults: has_change_steps || has_disk_faults(&plan.faults),
+            containers: RefCell::new(containers),
             failure_cause: RefCell::default(),
             failed_commands: RefCell::default(),
             assertions: Rc::default(),
@@ -183,6 +190,15 @@ impl Run {
     /// Announces that other runs are likely to differ from this one from here on.
     pub(crate) fn expect_branches(&self) {
         self.tracer.borrow_mut().expect_branches();
+    }
+
+    /// Makes what containers have written before time 0 durable, at their next request.
+    pub(crate) fn sync_containers(&self, config: &Config) {
+        for node in self.roster.nodes().filter(|node| self.machine(*node).is_booted()) {
+            if config.programs.get(kind_of(node, &self.roster)).is_some_and(|it| it.has_image()) {
+                self.machine(node).defer_inputs(vec![squall_tracer::ipc::Input::SyncDisk]);
+            }
+        }
     }
 
     pub(crate) fn machine(&self, node: NodeId) -> RefMut<'_, Machine> {
@@ -373,6 +389,10 @@ impl Run {
                 }
                 Warning::SyncOutsideVolume(directory) => {
                     let advice = "which each boot resets; add it to `volumes` if it must last";
+                    ("sync-outside-volume", format!("{name} syncs files in {directory}, {advice}"))
+                }
+                Warning::SyncOutsideDisk(directory) if self.has_disk_faults => {
+                    let advice = "which disk faults leave alone; they act only on `volumes`";
                     ("sync-outside-volume", format!("{name} syncs files in {directory}, {advice}"))
                 }
                 Warning::LongLoop => {

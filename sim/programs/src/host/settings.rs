@@ -4,8 +4,8 @@ use crate::address::{Addresses, hosts_file};
 use crate::config::{Config, Filesystem, Program, Threads};
 use squall::code_coverage::Collector;
 use squall::engine::plan::Plan;
-use squall::engine::scenario::Roster;
 use squall::engine::scenario::fault::{Crash, Fault, KindSpec};
+use squall::engine::scenario::{Roster, Scenario};
 use squall::prelude::*;
 use squall_tracer::ipc::{DiskSettings, FilesystemModel, Settings};
 use std::path::PathBuf;
@@ -60,4 +60,24 @@ fn disk_settings(faults: &[Fault], config: &Config) -> DiskSettings {
 pub(crate) fn can_lose_power(faults: &[Fault]) -> bool {
     let loses_data = |crash: &Crash| crash.unsynced != Unsynced::Keep;
     faults.iter().any(|fault| fault.wipe.is_some() || fault.crash.as_ref().is_some_and(loses_data))
+}
+
+/// Returns true if a fault acts on the files of a disk.
+pub(super) fn has_disk_faults(faults: &[Fault]) -> bool {
+    let acts_on_disk = |fault: &Fault| {
+        fault.disk.is_some()
+            || fault.slow.is_some()
+            || matches!(fault.spec().kind, KindSpec::Damage(_))
+    };
+    can_lose_power(faults) || faults.iter().any(acts_on_disk)
+}
+
+/// Returns true if [`has_disk_faults`] can hold for a plan of `scenario`.
+pub(crate) fn may_have_disk_faults(Scenario { faults, chaos, .. }: &Scenario) -> bool {
+    has_disk_faults(faults)
+        || chaos.crash.as_ref().is_some_and(|crash| crash.unsynced != Unsynced::Keep)
+        || chaos.wipe.is_some()
+        || chaos.disk.is_some()
+        || chaos.slow.is_some()
+        || chaos.spec().damage.is_some()
 }

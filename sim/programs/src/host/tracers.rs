@@ -56,7 +56,10 @@ impl LeasedTracer {
     pub(super) fn start(settings: &Settings, memory: Option<u64>) -> Result<LeasedTracer, Error> {
         let saves_output = settings.keep.is_some() || settings.syscall_log.is_some();
         let cache = PrefixCache::current().filter(|cache| {
-            !saves_output && memory != Some(0) && !with_idle(cache, |idle| idle.is_disabled)
+            !saves_output
+                && !settings.has_shared_mounts
+                && memory != Some(0)
+                && !with_idle(cache, |idle| idle.is_disabled)
         });
         let tracer = match &cache {
             None => Tracer::start(settings)?,

@@ -47,6 +47,9 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     boot.hostname.clone_from(&program.hostname);
     boot.user.clone_from(&program.user);
     image::prepare_boot(program, &mut boot);
+    if let Some(container) = &mut boot.container {
+        run.containers.borrow_mut().boot(node, program, &run.roster, container);
+    }
     let words = program.commands().flatten().chain(program.environment.values());
     boot.referenced = words.map(expand).collect();
     boot.referenced.extend(run.cluster().command_words_on(node).map(expand));

@@ -90,10 +90,15 @@ impl Readiness {
             out.push(Input::Spawn(task.id(), Box::new(command)));
             self.probe = Probe::Command(Box::new(task));
         } else if let Some((port, path)) = self.condition.port.zip(self.condition.http.as_ref()) {
-            let (id, host) = (probe_id(run.next_job_id()), run.roster.name(self.node));
+            let id = probe_id(run.next_job_id());
+            let (from, host) = if self.condition.loopback {
+                (std::net::Ipv4Addr::LOCALHOST, "localhost".to_string())
+            } else {
+                (PROBE_ADDRESS, run.roster.name(self.node))
+            };
             let request =
                 format!("GET {path} HTTP/1.1\r\nHost: {host}:{port}\r\nConnection: close\r\n\r\n");
-            out.push(Input::Client(id, ClientAction::Connect { from: PROBE_ADDRESS, port }));
+            out.push(Input::Client(id, ClientAction::Connect { from, port }));
             out.push(Input::Client(id, ClientAction::Send(request.into_bytes())));
             let deadline = Deadline::new(now, self.probe_timeout);
             self.probe = Probe::Http { id, received: Vec::new(), deadline };

@@ -3,7 +3,7 @@
 
 use crate::config::{Config, Program};
 use crate::executable::{has_script_extension, is_on_node, locate};
-use crate::{copy, image};
+use crate::{copy, image, mounts};
 use squall::engine::scenario::Roster;
 use squall::engine::subject::{PlanError, ProgramCommand};
 use std::collections::BTreeMap;
@@ -38,6 +38,11 @@ pub(super) fn record_image(program: &Program, checksums: &mut Checksums) -> Resu
     Ok(())
 }
 
+/// Returns the key for the digest of a bind mount, whose source may also be that of a `copy`.
+pub(super) fn mount_key(source: &str) -> String {
+    format!("mount:{source}")
+}
+
 /// Returns what a configuration starts, with the files that have changed since `recorded`. An image
 /// is listed as `image SOURCE`, followed by the scenario's `entrypoint`.
 pub(super) fn list_commands(
@@ -46,6 +51,7 @@ pub(super) fn list_commands(
     recorded: &Checksums,
 ) -> Vec<ProgramCommand> {
     let mut commands = Vec::new();
+    let mounts = mounts::resolve(config, roster).unwrap_or_default();
     for (kind, program) in &config.programs {
         let Some(source) = &program.image else { continue };
         let mut changed = changed_files(&[], program, recorded);
@@ -53,6 +59,12 @@ pub(super) fn list_commands(
             && image::load(source).is_ok_and(|image| image.digest != *digest)
         {
             changed.push(source.into());
+        }
+        for mount in mounts.iter().filter(|mount| mount.kind == *kind) {
+            let digests = recorded.get(&mount_key(&mount.source)).zip(mount.digest.as_ref());
+            if digests.is_some_and(|(old, new)| old != new) {
+                changed.push(PathBuf::from(&mount.source));
+            }
         }
         let mut words = vec!["image".to_string(), source.clone()];
         words.extend(program.entrypoint.iter().flatten().cloned());

@@ -295,7 +295,8 @@ fn start_run<P: ProgramProtocol>(
     tracker: Option<&Rc<dyn HandlerTracker>>,
 ) -> Result<StartedRun<P>, PlanError> {
     require_installed(check_needs(plan))?;
-    let SplitPlan { plan, mut tracing, delay_script, test_commands, .. } = SplitPlan::new(plan)?;
+    let SplitPlan { plan, mut tracing, delay_script, test_commands, has_durable_start, .. } =
+        SplitPlan::new(plan)?;
     let config = plan_config::parse::<P>(&plan.config)?;
     let mut programs = image::complete_all(P::programs(&config))?;
     for restart in plan.faults.iter().filter_map(|fault| fault.restart.as_ref()) {
@@ -325,14 +326,21 @@ fn start_run<P: ProgramProtocol>(
     if let Some(error) = run.error() {
         return Err(error);
     }
+    if has_durable_start {
+        run.sync_containers(&programs);
+    }
     run.cluster().begin_run();
     Ok(StartedRun { plan, config, programs, run })
 }
 
-/// Checks that a restart leaves each node with an image, or without one.
+/// Checks that a restart leaves each node with an image or without one, and with its mounts.
 fn check_restart_images(base: &Config, overridden: &Config) -> Result<(), String> {
     for (kind, program) in &overridden.programs {
-        if base.programs.get(kind).is_some_and(|old| old.has_image() != program.has_image()) {
+        let Some(old) = base.programs.get(kind) else { continue };
+        if old.mounts != program.mounts || old.sidecar_of != program.sidecar_of {
+            return Err(format!("a restart cannot change `mounts` or `sidecar_of` of `{kind}`"));
+        }
+        if old.has_image() != program.has_image() {
             return Err(format!(
                 "a restart can change the `image` of `{kind}`, but not add or remove it"
             ));
@@ -428,6 +436,8 @@ fn resolve_host_files<P: ProgramProtocol>(
         test_templates::protect_testers(scenario, &test_commands);
         base[TEST_COMMANDS_KEY] = serde_json::json!(test_commands);
     }
+    let initial = P::programs(&parse(&configs[0])?);
+    plan_config::prepare_containers(&mut base, &initial, scenario, &mut checksums)?;
     debug_assert!(base.get(CHECKSUMS_KEY).is_none(), "`[config]` has a key that plans reserve");
     base[CHECKSUMS_KEY] = Value::from_iter(checksums);
     if crate::validate::find_name_fault(scenario).is_some() {

@@ -1,14 +1,14 @@
 //! Parses and edits the untyped JSON in `plan.config` and in the `config` overrides of restart
 //! faults.
 
-use super::checksums::Checksums;
-use crate::config::{Config, kind_of, select_nodes};
-use crate::copy;
+use super::checksums::{Checksums, mount_key};
+use crate::config::{Config, Program, Start, kind_of, select_nodes};
 use crate::executable::{resolve_command, resolve_path};
-use crate::host::{ProgramProtocol, TracerOptions};
+use crate::host::{ProgramProtocol, TracerOptions, may_have_disk_faults};
 use crate::needs::{self, Needs};
 use crate::test_templates::TestCommand;
 use crate::validate::InvalidSetting;
+use crate::{copy, mounts};
 use serde::Deserialize;
 use serde_json::Value;
 use squall::engine::plan::Plan;
@@ -25,6 +25,8 @@ pub(super) const NAME_SERVER_KEY: &str = "name_server";
 /// The commands of all test templates, which the shrinker edits.
 pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
 pub(super) const STRACE_KEY: &str = "strace";
+/// Set if what containers write before time 0 is durable. Plans of earlier releases lack this key.
+const DURABLE_START_KEY: &str = "durable_start";
 /// The exhaustive search sets this key.
 const CHANGE_STEPS_KEY: &str = "change_steps";
 /// The shrinker sets this key when it shortens a run.
@@ -38,6 +40,7 @@ pub(super) type Overrides = BTreeMap<String, Value>;
 pub(super) struct SplitPlan {
     pub(super) plan: Plan,
     pub(super) checksums: Checksums,
+    pub(super) has_durable_start: bool,
     pub(super) tracing: TracerOptions,
     pub(super) delay_script: Option<DelayScript>,
     pub(super) test_commands: Vec<TestCommand>,
@@ -47,6 +50,7 @@ impl SplitPlan {
     pub(super) fn new(plan: &Plan) -> Result<SplitPlan, PlanError> {
         let mut plan = plan.clone();
         let checksums = take_key(&mut plan.config, CHECKSUMS_KEY)?;
+        let has_durable_start = take_key(&mut plan.config, DURABLE_START_KEY)?;
         let tracing = TracerOptions {
             syscall_log: take_key(&mut plan.config, STRACE_KEY)?,
             has_change_steps: take_key(&mut plan.config, CHANGE_STEPS_KEY)?,
@@ -63,7 +67,7 @@ impl SplitPlan {
         for value in restarts.flat_map(|restart| restart.config.values_mut()) {
             needs::expand(value, &needs);
         }
-        Ok(SplitPlan { plan, checksums, tracing, delay_script, test_commands })
+        Ok(SplitPlan { plan, checksums, has_durable_start, tracing, delay_script, test_commands })
     }
 }
 
@@ -106,6 +110,7 @@ pub(super) fn resolve_paths<P: ProgramProtocol>(
 ) -> Result<(), InvalidSetting> {
     let mut config = P::programs(effective);
     resolve_copies(table, &mut config, scenario_dir)?;
+    resolve_mount_sources(table, &config, scenario_dir)?;
     for (kind, program) in &config.programs {
         let slot = table.pointer_mut(&format!("/programs/{kind}/image"));
         if let Some((slot, source)) = slot.zip(program.image.as_ref()) {
@@ -158,6 +163,51 @@ fn resolve_copies(
             let copies = table.pointer_mut(&format!("/programs/{kind}/copy"));
             if let Some(slot) = copies.and_then(|copies| copies.get_mut(name)) {
                 *slot = source.as_str().into();
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Makes the host paths of `mounts` in `table` canonical, so that equal sources have equal texts.
+fn resolve_mount_sources(
+    table: &mut Value,
+    config: &Config,
+    scenario_dir: &Path,
+) -> Result<(), InvalidSetting> {
+    for (kind, program) in &config.programs {
+        for (target, source) in program.mounts.iter().filter(|it| mounts::is_host_path(it.1)) {
+            let path = scenario_dir.join(source).canonicalize().map_err(|error| {
+                let key = ["config", "programs", kind, "mounts", target];
+                InvalidSetting::new(&key, format!("cannot mount {source}: {error}"))
+            })?;
+            let sources = table.pointer_mut(&format!("/programs/{kind}/mounts"));
+            if let Some(slot) = sources.and_then(|sources| sources.get_mut(target)) {
+                *slot = path.to_string_lossy().into();
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Writes the defaults for containers into `table`, which is `config` in a new plan, and records
+/// the checksums of their bind mounts.
+pub(super) fn prepare_containers(
+    table: &mut Value,
+    config: &Config,
+    scenario: &Scenario,
+    checksums: &mut Checksums,
+) -> Result<(), InvalidSetting> {
+    if config.start != Start::Boot && config.programs.values().any(Program::has_image) {
+        table[DURABLE_START_KEY] = true.into();
+    }
+    for resolved in mounts::resolve(config, &Roster::new(&scenario.cluster, &[]))? {
+        let mounts::Resolved { kind, source, mount, digest, fits_disk } = resolved;
+        checksums.extend(digest.map(|digest| (mount_key(&source), digest)));
+        if fits_disk && !mount.is_on_disk && may_have_disk_faults(scenario) {
+            match &mut table["programs"][kind]["volumes"] {
+                Value::Array(volumes) => volumes.push(mount.target.into()),
+                absent => *absent = vec![mount.target].into(),
             }
         }
     }

@@ -25,8 +25,8 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown, lchow
 use std::path::{Path, PathBuf};
 
 const CONFIG: &str = "config.json";
-const DIRECTORIES: &str = "directories";
-const FILES: &str = "files";
+pub(super) const DIRECTORIES: &str = "directories";
+pub(super) const FILES: &str = "files";
 
 /// The owner and mode that an image gives a file.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,14 +53,14 @@ pub(super) struct Cache {
 
 /// A directory that one process at a time may use. It is emptied before and after, so an
 /// interrupted process leaves nothing that the next would trust.
-struct Workspace {
-    path: PathBuf,
+pub(super) struct Workspace {
+    pub(super) path: PathBuf,
     _lock: File,
 }
 
 impl Workspace {
     /// Waits until no other process is working on `target`.
-    fn lock(target: &Path) -> io::Result<Workspace> {
+    pub(super) fn lock(target: &Path) -> io::Result<Workspace> {
         let lock = File::create(target.with_added_extension("lock"))?;
         lock.lock()?;
         let path = target.with_added_extension("partial");

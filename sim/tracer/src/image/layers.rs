@@ -21,7 +21,7 @@ const WHITEOUT_PREFIX: &[u8] = b".wh.";
 /// What follows [`WHITEOUT_PREFIX`] in the name that hides all entries of its directory.
 const OPAQUE: &[u8] = b".wh..opq";
 /// The latest modification time of a file: a day before a run's clocks begin, 2024-12-31.
-const LATEST_SECONDS: u64 = 1_735_603_200;
+pub(super) const LATEST_SECONDS: u64 = 1_735_603_200;
 /// The files that keep a later time, because `.pyc` files and the JVM's class archives record it.
 const UNCLAMPED_EXTENSIONS: [&str; 2] = ["jar", "py"];
 /// The latest time that all of the host's file systems can store.

@@ -23,17 +23,23 @@ pub(super) struct Manifest {
 
 impl Manifest {
     pub(super) fn find(source: &Source, tag: Option<&str>) -> io::Result<Manifest> {
-        // Recent versions of Docker write both files, and their index can list absent platforms.
-        let (config_name, names) = if has_file(source, "manifest.json")? {
-            find_in_docker_manifest(source, tag)?
+        let from_index = || Manifest::read(source, find_in_index(source, tag)?);
+        // Recent versions of Docker write both files. Their index can list absent platforms, and
+        // their `manifest.json` has only the platform of the machine that saved the image.
+        if has_file(source, "manifest.json")? {
+            let found = Manifest::read(source, find_in_docker_manifest(source, tag)?);
+            found.or_else(|error| from_index().map_err(|_| error))
         } else if has_file(source, "index.json")? {
-            find_in_index(source, tag)?
+            from_index()
         } else {
-            return invalid(
+            invalid(
                 "it has no index.json or manifest.json; expected an OCI layout, an OCI archive or \
                  an archive from `docker save`",
-            );
-        };
+            )
+        }
+    }
+
+    fn read(source: &Source, (config_name, names): (String, Vec<String>)) -> io::Result<Manifest> {
         let config = source.read_text(&config_name)?;
         let parsed = parse(&config_name, &config)?;
         let platform = platform_of(&parsed);

@@ -8,6 +8,8 @@ pub(crate) mod cache;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod export;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod host_copy;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod layers;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod manifest;
@@ -98,6 +100,18 @@ impl Image {
         )))
     }
 
+    /// Returns the uid and gid of `user` in the image.
+    ///
+    /// # Errors
+    /// If the image has no such user.
+    #[doc(hidden)]
+    pub fn find_ids(&self, user: Option<&str>) -> io::Result<(u32, u32)> {
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        return crate::sandbox::find_ids_in_image(&self.directory, user).map_err(io::Error::other);
+        #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+        invalid(format!("{user:?} in {} needs Linux on x86-64", self.digest))
+    }
+
     /// Returns the host's path of a file in the image. Symbolic links are followed within the
     /// image. The file need not exist.
     ///
@@ -106,6 +120,38 @@ impl Image {
     pub fn host_path(&self, path: impl AsRef<Path>) -> io::Result<PathBuf> {
         let root = root_of(&self.directory);
         Ok(root.join(resolve_below(&root, path.as_ref())?))
+    }
+}
+
+/// A file or directory of the host, cached like an image that has it at [`HostCopy::PATH`].
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct HostCopy {
+    /// The copy's directory in the cache.
+    pub directory: PathBuf,
+    /// A digest of all names, modes and contents.
+    pub digest: String,
+    /// The number of files, links and directories.
+    pub entries: usize,
+    /// The total size of the files.
+    pub bytes: u64,
+    /// A shared lock, which keeps other processes from updating the copy.
+    _lock: std::fs::File,
+}
+
+impl HostCopy {
+    /// The name of the copied file or directory.
+    pub const PATH: &str = "source";
+
+    /// Brings the copy of `source` in the directory `cache` up to date. `owner` is a uid and a gid.
+    ///
+    /// # Errors
+    /// If a file cannot be read, or `source` exceeds the limits of an image.
+    pub fn load(source: &Path, owner: (u32, u32), cache: &Path) -> io::Result<HostCopy> {
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        return host_copy::load(source, owner, cache);
+        #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+        invalid(format!("{:?} needs Linux on x86-64", (source, owner, cache)))
     }
 }
 

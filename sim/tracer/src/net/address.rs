@@ -106,7 +106,7 @@ impl Stack {
             let is_ipv6 = to == IPV6_LOOPBACK && (from == to || from.is_unspecified());
             return if is_ipv6 { Ok((to, to)) } else { Err(NetError::NetworkUnreachable) };
         }
-        if from.is_unspecified() {
+        if from.is_unspecified() || self.is_in_own_group(to) {
             return Ok((if to.is_loopback() { Ipv4Addr::LOCALHOST } else { self.address }, to));
         }
         // `IP_FREEBIND` lets a socket bind a foreign address, but not send from it.
@@ -258,8 +258,10 @@ impl Stack {
                 Protocol::Udp => socket.peer.is_none_or(|peer| peer == remote),
             };
             let device = socket.options.device;
+            let is_over_loopback =
+                socket.local.ip().is_loopback() && self.is_in_own_group(*remote.ip());
             if receives
-                && Binding::of(socket).covers(*local.ip())
+                && (Binding::of(socket).covers(*local.ip()) || is_over_loopback)
                 && device.is_none_or(|device| device == Device::of(*local.ip()))
             {
                 matches.push(((socket.peer.is_some(), exact, device.is_some(), !socket.ipv6), id));

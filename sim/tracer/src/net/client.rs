@@ -47,7 +47,8 @@ impl Stack {
         match (action, self.clients.sockets.get(&client).copied()) {
             (ClientAction::Connect { from, port }, old) => {
                 assert!(old.is_none(), "{client:?} is already connected");
-                self.connect_client(client, from, SocketAddrV4::new(self.address, port));
+                let to = if from.is_loopback() { from } else { self.address };
+                self.connect_client(client, from, SocketAddrV4::new(to, port));
             }
             (ClientAction::Send(bytes), Some(id)) => self.write(id, &bytes),
             (action @ (ClientAction::Reset | ClientAction::Close), Some(id)) => {

@@ -1,6 +1,7 @@
 //! The simulator's descriptions of network faults, and the events with which a node reports their
 //! effects.
 
+use super::sidecars::NetworkGroup;
 use serde::{Deserialize, Serialize};
 use std::net::Ipv4Addr;
 
@@ -60,6 +61,9 @@ pub struct NetworkRules {
     pub dns: Vec<DnsFault>,
     /// The faults that wait for a response to cut.
     pub cuts: Vec<ConnectionFault>,
+    /// The nodes that share a network namespace.
+    #[doc(hidden)]
+    pub groups: Vec<NetworkGroup>,
     /// The addresses of nodes that need not be in 10.0.0.0/8, nor outside the clients' network.
     pub fixed_addresses: Vec<Ipv4Addr>,
 }

@@ -15,6 +15,7 @@ mod packet;
 mod proc;
 mod receiver;
 mod sender;
+pub(crate) mod sidecars;
 mod socket;
 mod stack;
 mod tap;

@@ -6,6 +6,7 @@ use super::dns::NameServer;
 use super::faults::{NetworkEvent, NetworkRules};
 use super::middlebox::Middlebox;
 use super::outbox::Outbox;
+use super::sidecars::NetworkGroup;
 use super::socket::{Owner, Socket, State};
 use super::tap::Tap;
 use super::tcp_output::DelayedAcks;
@@ -79,6 +80,7 @@ pub(crate) struct Stack {
     pub(super) address: Ipv4Addr,
     /// See [`NetworkRules::fixed_addresses`].
     pub(super) fixed_addresses: Vec<Ipv4Addr>,
+    pub(super) groups: Vec<NetworkGroup>,
     pub(super) settings: TcpSettings,
     pub(super) random: Random,
     seed: u64,
@@ -119,6 +121,7 @@ impl Stack {
         Stack {
             address,
             fixed_addresses: Vec::new(),
+            groups: Vec::new(),
             // Both settings must be at least 1. A zero timeout would make the timer fire forever,
             // and a zero limit would prevent all sending.
             settings: TcpSettings {
@@ -165,6 +168,7 @@ impl Stack {
         (self.name_server.hosts, self.name_server.faults) = (rules.hosts, rules.dns);
         self.middlebox.cuts = rules.cuts;
         self.fixed_addresses = rules.fixed_addresses;
+        self.groups = rules.groups;
     }
 
     pub(crate) fn take_fault_events(&mut self) -> Vec<NetworkEvent> {
@@ -326,6 +330,7 @@ impl Stack {
     /// Connects a socket. For TCP, the first call starts the handshake and returns `InProgress`.
     /// Later calls return `Already` until the handshake ends, and then its result.
     pub(crate) fn connect(&mut self, id: SocketId, peer: SocketAddrV4) -> Result<(), NetError> {
+        let peer = self.forward(self.sockets[id].protocol, peer);
         match self.sockets[id].protocol {
             Protocol::Tcp => self.connect_stream(id, peer),
             Protocol::Udp => self.connect_datagram(id, peer),
@@ -370,7 +375,7 @@ impl Stack {
         let (rtt, rtt_variance) = socket.sender.rtt();
         Status {
             local: socket.local,
-            peer: if connected { socket.peer } else { None },
+            peer: if connected { socket.peer.map(|peer| self.show_peer(peer)) } else { None },
             listening: socket.state == State::Listen,
             quick_ack: !socket.deferral.is_interactive,
             state: socket.linux_state(),

@@ -61,6 +61,7 @@ impl Stack {
         }
         let local = self.sockets[id].local;
         let peer = to.or(self.sockets[id].peer).ok_or(NetError::DestinationRequired)?;
+        let peer = self.forward(Protocol::Udp, peer);
         let (from, to) = self.route_socket(id, from.unwrap_or(*local.ip()), *peer.ip())?;
         let must_fit_frame = forbids_fragments && !self.is_own(to);
         if payload.len() > if must_fit_frame { MAX_UNFRAGMENTED } else { MAX_PAYLOAD } {

@@ -29,9 +29,11 @@ impl Node {
     }
 
     fn check_can_copy(&self) -> Copied<()> {
-        // The next boot discards the changes to an image, but a dump shows them until then.
-        let needs_root = self.sandbox.is_some() || self.shared.settings.cores.is_some();
+        // Even if the next boot discards the changes to an image, a dump shows them until then.
+        let needs_root =
+            self.sandbox.is_some() || self.may_restart() || self.shared.settings.cores.is_some();
         refuse_if(self.boot.container.is_some() && needs_root, "the node runs an image")?;
+        refuse_if(!self.volumes.mount_devices().is_empty(), "the node has mounts")?;
         refuse_if(self.disk_full, "the disk is full")?;
         refuse_if(self.watch.has_events(), "a file has unhandled events")?;
         refuse_if(self.has_rare_setting, "a rare use of prctl or unshare")?;

@@ -142,6 +142,11 @@ impl Node {
         if let Some(changes) = self.volumes.image_changes() {
             copy_tree(writer, &changes, &directory.join("root"))?;
         }
+        for (target, changes) in self.volumes.mount_changes() {
+            // In a nested directory, a link from the outer mount could lead out of the dump.
+            let name = target.to_string_lossy().replace('%', "%25").replace('/', "%2F");
+            copy_tree(writer, &changes, &directory.join("mounts").join(name))?;
+        }
         let disk = self.storage.disk_after_power_loss(clock).map_err(io::Error::other)?;
         write_image(
             writer,

@@ -8,6 +8,7 @@ use super::watch::{Watch, WatchToken};
 use crate::error::{During, Error};
 use crate::ipc::{Command, ExitStatus, JobId, Output, Stream};
 use crate::snapshot::{Copied, Files};
+use crate::storage::{FileKey, OpenFile};
 use crate::syscall::log::signal_name;
 use std::collections::{BTreeSet, VecDeque};
 use std::os::fd::OwnedFd;
@@ -79,6 +80,18 @@ impl Node {
         };
         self.jobs.insert(id, job);
         Ok(())
+    }
+
+    /// If `file` is `/proc/1/fd/1` or `/proc/1/fd/2` in a container, returns the path of the same
+    /// descriptor of the program, which would be process 1 under Docker.
+    pub(crate) fn redirect_init_output(&self, file: &OpenFile) -> Option<String> {
+        if self.boot.container.is_none() || file.file_type() != rustix::fs::FileType::Fifo {
+            return None;
+        }
+        let init = self.sandbox.as_ref()?.init_pid();
+        let stat = |fd| rustix::fs::stat(format!("/proc/{init}/fd/{fd}"));
+        let fd = (1..=2).find(|fd| stat(*fd).is_ok_and(|it| FileKey::of(&it) == file.key()))?;
+        Some(format!("/proc/{}/fd/{fd}", self.jobs.get(&self.failed.program?)?.first.0))
     }
 
     pub(super) fn write_stdin(&mut self, job: JobId, bytes: &[u8]) {
@@ -196,6 +209,10 @@ impl Node {
         self.debug_assert_idle();
         sandbox.wait();
         self.storage.on_kill();
+        if !self.may_restart() {
+            self.storage.forget_image();
+        }
+        self.polls_shared_mounts = false;
         while let Some(id) = self.descriptions.all.keys().next().copied() {
             self.release_description(id);
         }

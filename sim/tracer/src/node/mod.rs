@@ -24,6 +24,7 @@ pub(crate) mod sdk;
 pub(crate) mod sdk_detection;
 mod sdk_environment;
 mod servers;
+mod shared_mounts;
 mod signals;
 mod spin;
 mod timers;
@@ -54,7 +55,7 @@ use crate::net::{SECOND, Stack};
 use crate::ptrace::interrupts;
 use crate::random::Random;
 use crate::sandbox::{Host, Sandbox, Volumes};
-use crate::storage::{Numbering, Storage};
+use crate::storage::{FileTable, Numbering, Storage};
 use crate::syscall::ReportFiles;
 use crate::syscall::log::SyscallLog;
 use crate::syscall::seccomp;
@@ -76,6 +77,8 @@ pub(crate) struct Shared {
     pub(crate) cpuid: RefCell<BTreeMap<(u32, u32), [u32; 4]>>,
     /// The code coverage, while it is being measured.
     pub(crate) coverage: RefCell<Option<Coverage>>,
+    /// The files of shared mounts, except while a node has taken them for a request.
+    pub(crate) files: RefCell<FileTable>,
 }
 
 pub(crate) struct Node {
@@ -132,6 +135,8 @@ pub(crate) struct Node {
     pub(crate) has_signal_driven_io: bool,
     /// Whether a program has changed a setting of the kernel that a snapshot would lose.
     pub(crate) has_rare_setting: bool,
+    /// Whether another node can make a descriptor of this one ready.
+    pub(crate) polls_shared_mounts: bool,
     /// Whether a descriptor has been closed since the last [`Node::poll_kernel`]. If so,
     /// `poll_kernel` must run before the next syscall, to release closed emulated files.
     must_poll_kernel: bool,
@@ -205,6 +210,7 @@ impl Node {
             shares_descriptor_tables: false,
             has_signal_driven_io: false,
             has_rare_setting: false,
+            polls_shared_mounts: false,
             must_poll_kernel: false,
             work: 0,
             overload: dispatch::Overload::default(),
@@ -242,7 +248,10 @@ impl Node {
         if let Some(page) = self.clock_page.as_ref().filter(|_| !paused) {
             page.set(clock);
             self.set_disk_full(disk_full)?;
+            self.poll_shared_mounts();
+            self.storage.swap_shared_files(&mut self.shared.files.borrow_mut());
             self.run_until_idle()?;
+            self.storage.swap_shared_files(&mut self.shared.files.borrow_mut());
             // Memory is also checked at each periodic SIGALRM, but a short run may end before the
             // first SIGALRM.
             if is_new_second {
@@ -296,6 +305,7 @@ impl Node {
                 self.scheduler.wake(WaitKey::Sync(id));
                 self.scheduler.wake(WaitKey::Aio);
             }
+            Input::SyncDisk => self.storage.sync_everything(),
             Input::Client(id, action) => self.network.client(id, action),
             Input::BreakConnections(fault) => self.network.break_connections(&fault),
             Input::NetworkRules(rules) => self.network.set_rules(rules),
@@ -321,8 +331,11 @@ impl Node {
             !response.syncs.is_empty() && self.storage.has_append_across_blocks();
         response.lost = response.losses.summary();
         response.has_written = self.storage.has_written();
-        let timeouts =
-            [self.scheduler.next_timeout(self.clock), self.timers.next_timeout(self.clock)];
+        let timeouts = [
+            self.scheduler.next_timeout(self.clock),
+            self.timers.next_timeout(self.clock),
+            self.next_shared_poll(),
+        ];
         let deadlines = timeouts.into_iter().flatten().filter(|_| !paused);
         // Programs use very distant deadlines to mean "never". They would overflow the simulator's
         // clock.
@@ -349,7 +362,10 @@ impl Node {
             self.network.reboot(boot.address, &shared.settings, self.random.next());
             self.network.set_time(self.clock.monotonic);
         }
-        if boot.container.is_some() {
+        if let Some(container) = &boot.container {
+            if !container.is_restarted {
+                self.storage.forget_image();
+            }
             // Each start of a container has a new `/dev/shm`.
             self.volumes.reset_memory(&shared.host, &boot)?;
         }
@@ -363,6 +379,9 @@ impl Node {
             self.storage.adopt(&changes.imports, Numbering::ByPath)?;
         }
         self.storage.image_device = self.volumes.image_device();
+        if let Some(container) = &boot.container {
+            self.storage.set_mounts(&container.mounts, self.volumes.mount_devices());
+        }
         self.sdk_files.reset(&self.volumes);
         self.report_files = ReportFiles::default();
         (self.host_locks, self.inotify_cookies) = Default::default();
@@ -402,6 +421,11 @@ impl Node {
         }
     }
 
+    /// Returns true if the node's changes to its image may outlast this boot.
+    pub(crate) fn may_restart(&self) -> bool {
+        self.boot.container.as_ref().is_some_and(|container| container.may_restart)
+    }
+
     /// Returns true if this syscall needs ids that the node's image may use but the host denies.
     pub(crate) fn lacks_ids_for(&self, number: i64) -> bool {
         self.boot.container.is_some()
@@ -414,6 +438,7 @@ impl Node {
     fn intercepts_pass_through(&self, number: i64) -> bool {
         let Preemption { stall_ppm, has_even_stalls, .. } = self.boot.preemption;
         self.lacks_ids_for(number)
+            || crate::syscall::translates_limit(&self.boot, number)
             || number == libc::SYS_munmap && (stall_ppm > 0 || has_even_stalls)
     }
 

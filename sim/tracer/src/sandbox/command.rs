@@ -3,7 +3,7 @@
 use super::sys;
 use super::user::User;
 use crate::error::{During, Error};
-use crate::ipc::{self, Boot, Command, Limits};
+use crate::ipc::{self, Boot, Command};
 use rustix::io::retry_on_intr;
 use rustix::net::{self, RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags};
@@ -110,7 +110,7 @@ impl Launcher<'_> {
         };
         process.envs(self.user.name.iter().map(|name| ("USER", name))).envs(command.environment);
 
-        let limits = configured_limits(self.boot.limits)?;
+        let limits = configured_limits(self.boot)?;
         let directory = self.boot.container.as_ref().map_or("/srv", |it| &it.working_dir);
         process::chdir(directory).during(format_args!("enter {directory}"))?;
         reset_attributes(&limits).during("prepare a process")?;
@@ -141,10 +141,11 @@ impl Launcher<'_> {
 }
 
 /// Returns the resource limits that the node's settings give. Fails if the host does not allow one.
-fn configured_limits(limits: Limits) -> Result<Vec<(Resource, u64)>, Error> {
-    let mut configured = Vec::new();
+fn configured_limits(boot: &Boot) -> Result<Vec<(Resource, u64)>, Error> {
+    let (limits, mut configured) = (boot.limits, Vec::new());
+    let open_files = crate::syscall::capped_open_files(boot).or(limits.open_files);
     for (name, resource, wanted) in [
-        ("open_files", Resource::Nofile, limits.open_files),
+        ("open_files", Resource::Nofile, open_files),
         ("file_size", Resource::Fsize, limits.file_size),
         ("stack", Resource::Stack, limits.stack),
     ] {

@@ -1,5 +1,6 @@
 //! The tracer's own namespaces, and the read-only root directory that all nodes share.
 
+use super::layers::Layers;
 use super::skeleton::Skeleton;
 use super::snapshot::Snapshot;
 use super::tree::sorted_entries;
@@ -11,12 +12,13 @@ use crate::ipc::{self, Reply, Response, Settings};
 use crate::net::RESERVED_NAME_SERVER;
 use rustix::mount::{MountPropagationFlags, mount_change};
 use rustix::process::{self, Resource, Rlimit, Signal};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::Ipv4Addr;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 /// The top-level directories that a node does not share with the host.
 const PRIVATE: [&str; 7] = ["dev", "proc", "run", "srv", "sys", "tmp", "var"];
@@ -47,6 +49,8 @@ pub(crate) struct Host {
     pub(super) var: Skeleton,
     pub(super) run: Skeleton,
     pub(super) snapshot: Snapshot,
+    /// The file systems that several nodes mount, by name.
+    pub(super) shared_mounts: RefCell<Vec<(String, Rc<Layers>)>>,
 }
 
 /// Moves the tracer into new user and mount namespaces, and reads its settings. The simulator's
@@ -97,6 +101,7 @@ impl Host {
             var: Skeleton::scan(Path::new("/var"), id_mapping == IdMapping::Full),
             run: Skeleton::scan(Path::new("/run"), id_mapping == IdMapping::Full),
             snapshot: Snapshot::default(),
+            shared_mounts: RefCell::default(),
         };
         let root = host.root();
         create_directory(&host.scratch)?;
@@ -123,7 +128,7 @@ impl Host {
         self.base.join("root")
     }
 
-    /// Creates a directory for the volumes of a node.
+    /// Creates a directory for the volumes of a node, or for an overlay.
     pub(super) fn create_node_directory(&self) -> Result<PathBuf, Error> {
         let index = self.directories.replace(self.directories.get() + 1);
         let path = self.base.join(format!("node{index}"));

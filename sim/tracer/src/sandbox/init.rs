@@ -81,7 +81,11 @@ impl Init<'_> {
         // Occupy descriptors 0 to 2, so that the standard streams that a command receives over the
         // socket get higher numbers.
         for _ in 0..3 {
-            let _ = File::open("/dev/null").during("open /dev/null")?.into_raw_fd();
+            let _ = match self.boot.container {
+                // A pipe has an inode of its own, by which the tracer recognises `/proc/1/fd/1`.
+                Some(_) => rustix::pipe::pipe().during("create a pipe")?.0.into_raw_fd(),
+                None => File::open("/dev/null").during("open /dev/null")?.into_raw_fd(),
+            };
         }
         process::setsid().during("create a session")?;
         rustix::thread::set_name(c"init").during("name init")?;
@@ -123,10 +127,8 @@ impl Init<'_> {
 
     /// Mounts the node's volumes on its image, and returns the root directory.
     fn mount_on_image(&self, overlay: &Overlay) -> Result<PathBuf, Error> {
-        let (volumes, root) = (self.volumes, overlay.tree.path());
-        overlay.mount_paths(volumes.disk())?;
-        let sdk_directory = volumes.memory().join(&SDK_DIRECTORY[1..]);
-        mounts::bind(&sdk_directory, &root.join(&overlay.sdk_directory))?;
+        let (volumes, root) = (self.volumes, overlay.root.tree.path());
+        overlay.mount_paths(volumes.disk_tree(), &volumes.memory().join(&SDK_DIRECTORY[1..]))?;
         for name in ["dev", "sys"] {
             mounts::bind(&self.host.root().join(name), &root.join(name))?;
         }

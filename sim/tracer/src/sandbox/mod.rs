@@ -7,6 +7,7 @@ mod command;
 mod host;
 mod imports;
 mod init;
+mod layers;
 mod mounts;
 mod namespaces;
 mod node;
@@ -22,6 +23,7 @@ mod volumes;
 pub(crate) use command::send_descriptors;
 pub(crate) use host::{Host, enter};
 pub(crate) use node::Sandbox;
+pub(crate) use user::find_ids_in_image;
 pub(crate) use volumes::Volumes;
 
 /// The path at which a node sees [`Sandbox::clock_file`].

@@ -1,81 +1,88 @@
-//! The root file system of a node with an image: an overlay of a tmpfs on the unpacked image, which
-//! lasts for one boot.
+//! The file systems of a container: an overlay on its image, and what is mounted on that.
 
-use super::host::{Host, create_directory};
+use super::host::Host;
 use super::init::identity;
+use super::layers::Layers;
 use super::tree::{Tree, sorted_entries};
 use super::user::Owner;
 use super::{SDK_DIRECTORY, mounts};
 use crate::error::{During, Error};
-use crate::image::{cache, resolve_below, root_of};
+use crate::image::resolve_below;
 use crate::ipc::{Boot, Container};
-use rustix::fs::XattrFlags;
-use rustix::mount::{UnmountFlags, unmount};
 use std::fs::{self, File, Permissions};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 /// The directories on which init mounts the kernel's file systems.
 const KERNEL_DIRECTORIES: [&str; 3] = ["dev", "proc", "sys"];
 
+/// An entry of [`Container::mounts`].
+pub(super) struct Attached {
+    pub(super) target: PathBuf,
+    pub(super) layers: Rc<Layers>,
+}
+
+/// The layout of one boot. All paths are relative and have no symbolic links.
 pub(super) struct Overlay {
-    /// The tmpfs with the overlay's layers and its mount point.
-    directory: PathBuf,
-    pub(super) tree: Tree,
-    pub(super) device: u64,
-    /// The outermost volumes. Like all paths here, they are relative and have no symbolic links.
+    pub(super) root: Layers,
+    pub(super) attached: Vec<Attached>,
+    /// The sorted directories on the disk, except those that are filled with the one above them.
     pub(super) volumes: Vec<PathBuf>,
     tmpfs: Vec<PathBuf>,
+    /// The paths whose contents this boot has replaced, even in a restarted container.
+    pub(super) reset: Vec<PathBuf>,
     read_only: Vec<PathBuf>,
     /// The paths that init mounts, with each directory before its entries.
     mount_points: Vec<PathBuf>,
     /// The mount point of the directory for Antithesis SDK output.
-    pub(super) sdk_directory: PathBuf,
+    sdk_directory: PathBuf,
+    working_dir: PathBuf,
 }
 
 impl Overlay {
-    /// Mounts the image below `directory`, and creates everything that a boot expects in it except
-    /// [`Boot::files`]. A volume that the image lacks is created for `owner`.
-    pub(super) fn mount(
-        directory: PathBuf,
+    /// Creates everything that a boot expects in `root` except [`Boot::files`]. A volume that the
+    /// image lacks is created for `owner`. `mounted` has an entry for each of the boot's mounts.
+    pub(super) fn new(
+        root: Layers,
+        mounted: &[Rc<Layers>],
         host: &Host,
         boot: &Boot,
         container: &Container,
         owner: Owner,
-    ) -> Result<Overlay, Error> {
-        let root = mount_layers(&directory, host, &container.image, boot.limits.disk)?;
-        let device = root.metadata().during("inspect the root directory")?.dev();
-        let tree = Tree::open(root).during("open the root directory")?;
-        let (volumes, tmpfs, read_only, mount_points, sdk_directory) = Default::default();
+    ) -> io::Result<Overlay> {
         let mut overlay = Overlay {
-            directory,
-            tree,
-            device,
-            volumes,
-            tmpfs,
-            read_only,
-            mount_points,
-            sdk_directory,
+            root,
+            attached: Vec::new(),
+            volumes: Vec::new(),
+            tmpfs: Vec::new(),
+            reset: Vec::new(),
+            read_only: Vec::new(),
+            mount_points: Vec::new(),
+            sdk_directory: PathBuf::new(),
+            working_dir: PathBuf::new(),
         };
-        overlay.prepare(host, boot, container, owner).during("prepare the image")?;
-        overlay.list_mount_points(container).during("prepare the image")?;
+        overlay.empty_directories(container, owner)?;
+        let etc = overlay.resolve("/etc")?;
+        overlay.write_etc_files(&etc, host, boot)?;
+        overlay.root.tree.create_if_missing(".dockerenv".as_ref(), false, Owner::default())?;
+        overlay.sdk_directory = overlay.resolve(SDK_DIRECTORY)?;
+        overlay.create_directories(&overlay.sdk_directory, Owner::default())?;
+        overlay.list_volumes(container, mounted, owner)?;
+        if let Some(volume) = overlay.enclosing_mount(&etc).filter(|it| !overlay.is_tmpfs(it)) {
+            return Err(io::Error::other(format!("/{} cannot be a volume", volume.display())));
+        }
+        overlay.working_dir =
+            resolve_below(overlay.root.tree.path(), container.working_dir.as_ref())?;
+        overlay.create_directories(&overlay.working_dir, owner)?;
+        overlay.list_mount_points(container)?;
         Ok(overlay)
-    }
-
-    pub(super) fn unmount(self) -> Result<(), Error> {
-        unmount(&self.directory, UnmountFlags::DETACH).during("unmount the image")?;
-        fs::remove_dir(&self.directory).during("unmount the image")
-    }
-
-    /// Returns the directory with the files that the node has created or changed outside volumes.
-    pub(super) fn changes(&self) -> PathBuf {
-        self.directory.join("upper")
     }
 
     /// Resolves a path as the node would.
     pub(super) fn resolve(&self, path: impl AsRef<Path>) -> io::Result<PathBuf> {
-        let resolved = resolve_below(self.tree.path(), path.as_ref())?;
+        let resolved = resolve_below(self.root.tree.path(), path.as_ref())?;
         match KERNEL_DIRECTORIES.iter().find(|name| resolved.starts_with(name)) {
             Some(name) => {
                 Err(io::Error::other(format!("{} is in /{name}", path.as_ref().display())))
@@ -84,10 +91,64 @@ impl Overlay {
         }
     }
 
+    fn is_volume(&self, path: &Path) -> bool {
+        self.volumes.iter().any(|volume| volume == path)
+    }
+
+    fn is_tmpfs(&self, path: &Path) -> bool {
+        self.tmpfs.iter().any(|tmpfs| tmpfs == path)
+    }
+
+    fn attached_at(&self, path: &Path) -> Option<&Layers> {
+        self.attached.iter().find(|it| it.target == path).map(|it| &*it.layers)
+    }
+
+    /// Returns the innermost volume, tmpfs or attached mount at or above `path`.
+    fn enclosing_mount<'p>(&self, path: &'p Path) -> Option<&'p Path> {
+        path.ancestors()
+            .find(|it| self.is_volume(it) || self.is_tmpfs(it) || self.attached_at(it).is_some())
+    }
+
     pub(super) fn is_in_volume(&self, path: &Path) -> bool {
-        let mut ancestors =
-            path.ancestors().take_while(|it| self.tmpfs.iter().all(|own| own != it));
-        ancestors.any(|ancestor| self.volumes.iter().any(|volume| volume == ancestor))
+        self.enclosing_mount(path).is_some_and(|mount| self.is_volume(mount))
+    }
+
+    /// Returns the file system that the node sees at `path`, and the path within that.
+    pub(super) fn locate<'a>(&'a self, path: &Path, disk: &'a Tree) -> (&'a Tree, PathBuf) {
+        if self.is_in_volume(path) {
+            return (disk, path.to_owned());
+        }
+        if let Some(mount) = self.enclosing_mount(path)
+            && let Some(layers) = self.attached_at(mount)
+        {
+            let rest = path.iter().skip(mount.iter().count());
+            return (&layers.tree, layers.top.iter().chain(rest).collect());
+        }
+        (&self.root.tree, path.to_owned())
+    }
+
+    /// Creates the missing mount points and the working directory, each in the file system of its
+    /// parent. Adds those on the disk to `created`.
+    pub(super) fn create_mount_points(
+        &self,
+        disk: &Tree,
+        created: &mut Vec<PathBuf>,
+    ) -> Result<(), Error> {
+        let own =
+            self.mount_points.iter().filter(|it| self.enclosing_mount(it) == Some(it.as_path()));
+        for path in own.chain([&self.sdk_directory, &self.working_dir]) {
+            let Some((parent, name)) = path.parent().zip(path.file_name()) else { continue };
+            let is_directory = self.attached_at(path).is_none_or(|it| it.contents().is_dir());
+            let (tree, directory) = self.locate(parent, disk);
+            let is_new =
+                tree.create_if_missing(&directory.join(name), is_directory, Owner::default());
+            if is_new.during(format_args!("create /{}", path.display()))?
+                && self.is_in_volume(parent)
+            {
+                created.push(path.clone());
+            }
+        }
+        Ok(())
     }
 
     /// Resolves paths that may be relative to the working directory, and sorts them.
@@ -103,6 +164,7 @@ impl Overlay {
         let mut points = self.resolve_all(&container.writable, container)?;
         points.retain(|path| self.read_only.iter().any(|above| path.starts_with(above)));
         points.extend([&self.volumes[..], &self.tmpfs, &self.read_only].concat());
+        points.extend(self.attached.iter().map(|it| it.target.clone()));
         points.retain(|path| path.parent().is_some());
         points.sort();
         points.dedup();
@@ -110,95 +172,128 @@ impl Overlay {
         Ok(())
     }
 
-    /// Mounts the volumes, tmpfs directories and read-only paths in the caller's mount namespace.
-    pub(super) fn mount_paths(&self, disk: &Path) -> Result<(), Error> {
-        let root = self.tree.path();
+    /// Performs all mounts in the caller's mount namespace. `sdk` is the directory for SDK output.
+    pub(super) fn mount_paths(&self, disk: &Tree, sdk: &Path) -> Result<(), Error> {
+        let root = self.root.tree.path();
         // A volume can hide the source of a later mount, so all sources are opened first.
-        let mut trees = Vec::new();
+        let mut sources = Vec::new();
         for path in &self.mount_points {
-            let base = if self.is_in_volume(path) { disk } else { root };
-            trees.push(mounts::clone_tree(&locate_mount(base, path)?)?);
+            let (tree, inner) = self.locate(path, disk);
+            let source = locate_mount(tree.path(), &inner)?;
+            sources.push((mounts::clone_tree(&source)?, source.is_dir()));
         }
-        for (path, tree) in self.mount_points.iter().zip(trees) {
-            mounts::attach(tree, &locate_mount(root, path)?)?;
+        for (path, (source, is_directory)) in self.mount_points.iter().zip(sources) {
+            let target = locate_mount(root, path)?;
+            if target.is_dir() != is_directory {
+                return Err(
+                    "one of the source and the target is a directory, and the other is not",
+                )
+                .during(format_args!("mount /{}", path.display()));
+            }
+            mounts::attach(source, &target)?;
         }
+        mounts::bind(sdk, &locate_mount(root, &self.sdk_directory)?)?;
         self.read_only.iter().try_for_each(|path| mounts::forbid_writes(&root.join(path)))
     }
 
-    fn prepare(
-        &mut self,
-        host: &Host,
-        boot: &Boot,
-        container: &Container,
-        owner: Owner,
-    ) -> io::Result<()> {
+    fn empty_directories(&mut self, container: &Container, owner: Owner) -> io::Result<()> {
         for name in KERNEL_DIRECTORIES {
-            self.tree.remove_file(name.as_ref());
+            self.root.tree.remove_file(name.as_ref());
             self.create_directories(name.as_ref(), Owner::default())?;
         }
-        let working_dir = Path::new(&container.working_dir);
         self.tmpfs = self.resolve_all(&container.tmpfs, container)?;
-        let emptied = [&container.hidden[..], &container.tmpfs].concat();
+        self.reset.clone_from(&self.tmpfs);
+        let hidden = if container.is_restarted { &[] } else { &container.hidden[..] };
+        let emptied = [hidden, &container.tmpfs].concat();
         for path in self.resolve_all(&emptied, container)? {
-            if self.tree.path().join(&path).is_dir() && path.parent().is_some() {
-                fs::remove_dir_all(self.tree.path().join(&path))?;
+            if self.root.tree.path().join(&path).is_dir() && path.parent().is_some() {
+                fs::remove_dir_all(self.root.tree.path().join(&path))?;
             }
             self.create_directories(&path, owner)?;
             if self.tmpfs.contains(&path) {
-                fs::set_permissions(self.tree.path().join(&path), Permissions::from_mode(0o1777))?;
+                fs::set_permissions(
+                    self.root.tree.path().join(&path),
+                    Permissions::from_mode(0o1777),
+                )?;
             }
         }
-        let etc = self.resolve("/etc")?;
-        self.write_etc_files(&etc, host, boot)?;
-        self.sdk_directory = self.resolve(SDK_DIRECTORY)?;
-        self.create_directories(&self.sdk_directory, Owner::default())?;
+        Ok(())
+    }
+
+    fn list_volumes(
+        &mut self,
+        container: &Container,
+        mounted: &[Rc<Layers>],
+        owner: Owner,
+    ) -> io::Result<()> {
+        for (mount, layers) in container.mounts.iter().zip(mounted) {
+            let target = self.resolve(&mount.target)?;
+            self.volumes.extend(mount.is_on_disk.then(|| target.clone()));
+            self.attached.push(Attached { target, layers: layers.clone() });
+        }
         let volumes = container.volumes.iter().map(|volume| self.resolve(volume));
         let mut volumes = volumes.collect::<io::Result<Vec<_>>>()?;
+        volumes.retain(|volume| self.attached_at(volume).is_none() && !self.is_tmpfs(volume));
         volumes.sort();
         for volume in volumes {
-            if etc.starts_with(&volume) || self.sdk_directory.starts_with(&volume) {
-                let volume = volume.display();
-                return Err(io::Error::other(format!("/{volume} cannot be a volume")));
-            }
             self.create_directories(&volume, owner)?;
-            if !self.is_in_volume(&volume) && !self.tmpfs.contains(&volume) {
+            let outer = self.enclosing_mount(&volume);
+            if outer.is_none_or(|it| self.is_tmpfs(it) || self.attached_at(it).is_some()) {
                 self.volumes.push(volume);
             }
         }
-        self.create_directories(&resolve_below(self.tree.path(), working_dir)?, owner)
+        self.volumes.sort();
+        Ok(())
     }
 
-    fn write_etc_files(&self, etc: &Path, host: &Host, boot: &Boot) -> io::Result<()> {
+    fn write_etc_files(&mut self, etc: &Path, host: &Host, boot: &Boot) -> io::Result<()> {
         self.create_directories(etc, Owner::default())?;
         let own = identity(host, boot);
         for (name, shared) in &host.network_files {
             let own = own.iter().find(|(path, _)| path.strip_prefix("etc/") == Some(name));
             let text = own.map_or_else(|| shared.clone(), |(_, line)| format!("{line}\n"));
-            self.tree.remove_file(&etc.join(name));
-            let mut file = self.tree.create_file(&etc.join(name), 0o644, Owner::default())?;
+            self.root.tree.remove_file(&etc.join(name));
+            let mut file = self.root.tree.create_file(&etc.join(name), 0o644, Owner::default())?;
             file.write_all(text.as_bytes())?;
+            self.reset.push(etc.join(name));
         }
         Ok(())
     }
 
     /// Creates a directory for `owner` unless it exists, and its missing parents for root.
     fn create_directories(&self, path: &Path, owner: Owner) -> io::Result<()> {
-        self.tree.create_parents(path)?;
-        match self.tree.path().join(path).symlink_metadata() {
+        self.root.tree.create_parents(path)?;
+        match self.root.tree.path().join(path).symlink_metadata() {
             Ok(existing) if existing.is_dir() => Ok(()),
             Ok(_) => Err(io::Error::other(format!("/{} is not a directory", path.display()))),
-            Err(_) => self.tree.create_directory(path, 0o755, owner),
+            Err(_) => self.root.tree.create_directory(path, 0o755, owner),
         }
     }
 
-    /// Copies a file or a directory to the same path on `disk`, and adds each path to `created`.
-    pub(super) fn copy_to(
+    /// Gives a new volume its contents, and adds each of their paths to `created`.
+    pub(super) fn fill(
         &self,
+        disk: &Tree,
+        volume: &Path,
+        created: &mut Vec<PathBuf>,
+    ) -> io::Result<()> {
+        let in_image = || self.root.tree.path().join(volume);
+        self.copy(
+            &self.attached_at(volume).map_or_else(in_image, Layers::contents),
+            disk,
+            volume,
+            created,
+        )
+    }
+
+    /// Copies `source` to `path` on the disk, except for the volumes below `path`.
+    fn copy(
+        &self,
+        source: &Path,
         disk: &Tree,
         path: &Path,
         created: &mut Vec<PathBuf>,
     ) -> io::Result<()> {
-        let source = self.tree.path().join(path);
         let metadata = source.symlink_metadata()?;
         let owner = Owner { uid: metadata.uid(), gid: metadata.gid() };
         created.push(path.to_owned());
@@ -210,8 +305,12 @@ impl Overlay {
             return copy.set_permissions(metadata.permissions());
         }
         disk.create_directory(path, metadata.mode() & 0o7777, owner)?;
-        let names = sorted_entries(&source).into_iter().map(|(name, _)| path.join(name));
-        names.into_iter().try_for_each(|child| self.copy_to(disk, &child, created))
+        for (name, _) in sorted_entries(source) {
+            if !self.is_volume(&path.join(&name)) {
+                self.copy(&source.join(&name), disk, &path.join(&name), created)?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -222,54 +321,4 @@ fn locate_mount(base: &Path, path: &Path) -> Result<PathBuf, Error> {
         return Ok(base.join(path));
     }
     Err("the node has no such file or directory").during(format_args!("mount /{}", path.display()))
-}
-
-/// Mounts the overlay, and returns its mount point.
-fn mount_layers(directory: &Path, host: &Host, image: &Path, size: u64) -> Result<PathBuf, Error> {
-    let has_all_ids = !host.has_single_id();
-    if has_all_ids {
-        cache::apply_owners(image).during("give the image's files their owners")?;
-    }
-    create_directory(directory)?;
-    mounts::tmpfs(directory, size)?;
-    let [lower, upper, work, root] =
-        ["lower", "upper", "work", "root"].map(|it| directory.join(it));
-    [&lower, &upper, &work, &root].into_iter().try_for_each(|path| create_directory(path))?;
-    // Without extended attributes in its upper layer, an overlay cannot replace a directory.
-    rustix::fs::setxattr(directory, "user.test", b"", XattrFlags::empty())
-        .map_err(|error| format!("images need Linux 6.6 or later ({error})"))
-        .during("mount the image")?;
-    // The bind mount keeps the path of the cache out of the mount options.
-    mounts::bind(&root_of(image), &lower)?;
-    mounts::restrict(&lower)?;
-    create_owned_directories(&upper, image, has_all_ids)
-        .during("create the image's directories")?;
-    let [lower, upper, work] = [&lower, &upper, &work].map(|path| path.display());
-    // With `xino`, all files have the same device number.
-    let options = format!("lowerdir={lower},upperdir={upper},workdir={work},userxattr,xino=on");
-    mounts::mount("overlay", &root, mounts::FLAGS, &options)?;
-    Ok(root)
-}
-
-/// Gives the image's directories their owners and modes, by creating them in the upper layer.
-fn create_owned_directories(upper: &Path, image: &Path, has_all_ids: bool) -> io::Result<()> {
-    let directories = cache::read_directories(image)?;
-    for directory in &directories {
-        fs::create_dir_all(upper.join(directory.path()))?;
-    }
-    for directory in &directories {
-        let path = upper.join(directory.path());
-        if has_all_ids {
-            let (uid, gid) = (directory.uid, directory.gid);
-            std::os::unix::fs::chown(&path, Some(uid), Some(gid)).map_err(|error| {
-                let path = directory.path().display();
-                io::Error::new(
-                    ErrorKind::InvalidInput,
-                    format!("/{path} belongs to {uid}:{gid}: {error}"),
-                )
-            })?;
-        }
-        fs::set_permissions(path, Permissions::from_mode(directory.mode))?;
-    }
-    Ok(())
 }

@@ -83,6 +83,25 @@ impl Tree {
         Ok(())
     }
 
+    /// Creates an empty directory or file with its parents. Returns false if `path` exists.
+    pub(super) fn create_if_missing(
+        &self,
+        path: &Path,
+        is_directory: bool,
+        owner: Owner,
+    ) -> io::Result<bool> {
+        self.create_parents(path)?;
+        let created = if is_directory {
+            self.create_directory(path, 0o755, owner)
+        } else {
+            self.create_file(path, 0o755, owner).map(drop)
+        };
+        match created {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
+            result => result.map(|()| true),
+        }
+    }
+
     pub(super) fn create_symlink(&self, path: &Path, to: &Path, owner: Owner) -> io::Result<()> {
         let (parent, name) = self.parent(path)?;
         at::symlinkat(to, &parent, name)?;

@@ -9,6 +9,8 @@ use rustix::thread::{self, CapabilitySet};
 use std::fs;
 use std::path::Path;
 
+const ACCOUNT_FILES: [&str; 2] = ["/etc/passwd", "/etc/group"];
+
 /// The capability bounding set of a command, which is Docker's default. The capabilities apply only
 /// within the tracer's user namespace.
 const CAPABILITIES: CapabilitySet = CapabilitySet::CHOWN
@@ -78,17 +80,8 @@ impl User {
             IdMapping::Subordinate { uid, gid } => IdMapping::Single { uid, gid },
             other => other,
         };
-        let read =
-            |path: &Path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into();
-        let files = ["/etc/passwd", "/etc/group"].map(Path::new);
         if let Some(container) = &boot.container {
-            let (root, wanted) = (root_of(&container.image), boot.user.as_deref().unwrap_or("0"));
-            let paths = files.map(|path| resolve_below(&root, path).unwrap_or_default());
-            let [passwd, group]: [String; 2] = paths.map(|path| read(&root.join(path)));
-            let user = User::parse_for_image(id_mapping, wanted, &passwd, &group);
-            return user
-                .ok_or("the image has no such user or group")
-                .during(format_args!("become `{wanted}`"));
+            return User::find_in_image(id_mapping, &container.image, boot.user.as_deref());
         }
         let Some(wanted) = &boot.user else {
             let (uid, gid) = match id_mapping {
@@ -97,9 +90,18 @@ impl User {
             };
             return Ok(User { name: None, home: None, uid, gid, groups: vec![gid], id_mapping });
         };
-        let [passwd, group] = files.map(read);
+        let [passwd, group] = ACCOUNT_FILES.map(|path| read_lossily(path.as_ref()));
         let user = User::parse(id_mapping, wanted, &passwd, &group);
         Ok(User { home: None, ..user.ok_or_else(|| Error::UnknownUser(wanted.clone()))? })
+    }
+
+    fn find_in_image(ids: IdMapping, image: &Path, wanted: Option<&str>) -> Result<User, Error> {
+        let (root, wanted) = (root_of(image), wanted.unwrap_or("0"));
+        let paths =
+            ACCOUNT_FILES.map(|path| resolve_below(&root, path.as_ref()).unwrap_or_default());
+        let [passwd, group] = paths.map(|path| read_lossily(&root.join(path)));
+        let user = User::parse_for_image(ids, wanted, &passwd, &group);
+        user.ok_or("the image has no such user or group").during(format_args!("become `{wanted}`"))
     }
 
     /// Parses `user` or `user:group` as Docker does: a uid without an entry has the gid 0.
@@ -176,6 +178,15 @@ impl User {
             .and_then(|()| thread::set_thread_res_uid(uid, uid, uid))
             .during(format_args!("become user {}", self.uid))
     }
+}
+
+/// Returns the uid and gid of a user of the cached `image`.
+pub(crate) fn find_ids_in_image(image: &Path, wanted: Option<&str>) -> Result<(u32, u32), Error> {
+    User::find_in_image(IdMapping::Full, image, wanted).map(|user| (user.uid, user.gid))
+}
+
+fn read_lossily(path: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into()
 }
 
 fn limit_capabilities() -> Result<(), Error> {

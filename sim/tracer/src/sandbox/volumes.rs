@@ -2,6 +2,7 @@
 
 use super::host::{Host, create_directory};
 use super::imports::{self, Import, Imports};
+use super::layers::Layers;
 use super::overlay::Overlay;
 use super::tree::{Tree, sorted_entries};
 use super::user::{Owner, User};
@@ -16,6 +17,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 const PAGE_SIZE: u64 = 4096;
 /// The temporary size of a volume while host files are copied to it. The copies can never fill it.
@@ -98,6 +100,10 @@ pub(crate) struct Volumes {
     ballast: File,
     /// The root file system of the latest boot, if the node has an image.
     pub(super) overlay: Option<Overlay>,
+    /// The file systems of [`Container::mounts`], which outlast a container.
+    mounted: Vec<Rc<Layers>>,
+    /// The entries of [`Boot::files`] that the current container has outside the disk.
+    container_files: Files,
     data_directories: Vec<PathBuf>,
     /// The entries of [`Boot::files`] that are on the disk, by their path there.
     files: Files,
@@ -129,6 +135,8 @@ impl Volumes {
             memory,
             is_full: Cell::new(false),
             overlay: None,
+            mounted: Vec::new(),
+            container_files: Files::new(),
             data_directories: vec!["srv".into()],
             files: BTreeMap::new(),
             imports: Imports::new(),
@@ -162,6 +170,10 @@ impl Volumes {
         self.disk.tree.path()
     }
 
+    pub(super) fn disk_tree(&self) -> &Tree {
+        &self.disk.tree
+    }
+
     /// Returns the directories for the node's data, relative to the disk.
     pub(crate) fn data_directories(&self) -> Vec<PathBuf> {
         self.data_directories.clone()
@@ -169,12 +181,23 @@ impl Volumes {
 
     /// Returns the host's device number of the root file system, if the node has an image.
     pub(crate) fn image_device(&self) -> Option<u64> {
-        self.overlay.as_ref().map(|overlay| overlay.device)
+        self.overlay.as_ref().map(|overlay| overlay.root.device)
     }
 
-    /// Returns the directory with the latest boot's changes to its image, outside the volumes.
+    /// Returns the host's device numbers of [`Container::mounts`].
+    pub(crate) fn mount_devices(&self) -> Vec<u64> {
+        self.mounted.iter().map(|layers| layers.device).collect()
+    }
+
+    /// Returns the target of each mounted directory that has changed, and the path of its changes.
+    pub(crate) fn mount_changes(&self) -> Vec<(&Path, PathBuf)> {
+        let attached = self.overlay.iter().flat_map(|overlay| &overlay.attached);
+        attached.map(|it| (&*it.target, it.layers.changes())).filter(|it| it.1.is_dir()).collect()
+    }
+
+    /// Returns the directory with the container's changes to its image, outside the volumes.
     pub(crate) fn image_changes(&self) -> Option<PathBuf> {
-        self.overlay.as_ref().map(Overlay::changes)
+        self.overlay.as_ref().map(|overlay| overlay.root.changes())
     }
 
     /// Returns the path of the memory volume's tmpfs, which contains `run` and `shm`.
@@ -196,6 +219,7 @@ impl Volumes {
                 create_disk_layout(&volumes.disk.tree, host, owner).during("create the disk")?;
             }
             volumes.files.clear();
+            volumes.mounted.clear();
             volumes.disk.imported = 0;
             volumes.imports.retain(|path, _| in_memory(path).is_some());
             volumes.install(host, boot).map(drop)
@@ -288,7 +312,7 @@ impl Volumes {
         Ok(BootChanges { files, imports })
     }
 
-    /// Replaces the root file system with a new one, and fills the volumes that the disk lacks.
+    /// Prepares the file systems of a container, and fills the volumes that the disk lacks.
     fn install_image(
         &mut self,
         host: &Host,
@@ -296,20 +320,36 @@ impl Volumes {
         container: &Container,
         owner: Owner,
     ) -> Result<BootChanges, Error> {
-        self.overlay.take().map_or(Ok(()), Overlay::unmount)?;
-        let overlay = Overlay::mount(self.directory.join("image"), host, boot, container, owner)?;
+        let root = match self.overlay.take() {
+            Some(previous) if container.is_restarted => previous.root,
+            _ => {
+                self.container_files.clear();
+                Layers::mount(host, &container.image, boot.limits.disk)?
+            }
+        };
+        for mount in container.mounts.iter().skip(self.mounted.len()) {
+            self.mounted.push(Layers::for_mount(host, mount, boot.limits.disk)?);
+        }
+        let overlay = Overlay::new(root, &self.mounted, host, boot, container, owner)
+            .during("prepare the image")?;
+        let is_reset = |path: &Path| overlay.reset.iter().any(|above| path.starts_with(above));
+        self.container_files.retain(|path, _| !is_reset(path.as_ref()));
         let mut imports = Vec::new();
         for volume in &overlay.volumes {
             let filled = self.fill_volume(&overlay, volume, &mut imports);
             filled.during(format_args!("create the volume /{}", volume.display()))?;
         }
+        overlay.create_mount_points(&self.disk.tree, &mut imports)?;
         let working_dir = Path::new(&container.working_dir);
         let mut on_disk = Files::new();
         for (path, file) in list_files(boot, &|name| overlay.resolve(working_dir.join(name)))? {
             if overlay.is_in_volume(path.as_ref()) {
                 on_disk.insert(path, file);
-            } else {
-                write_file(&overlay.tree, &path, &file, owner, &mut Vec::new())?;
+            } else if self.container_files.get(&path) != Some(&file) {
+                let (tree, inner) = overlay.locate(path.as_ref(), &self.disk.tree);
+                let inner = if path.ends_with('/') { inner.join("") } else { inner };
+                write_file(tree, &inner.to_string_lossy(), &file, owner, &mut Vec::new())?;
+                self.container_files.insert(path, file);
             }
         }
         self.data_directories.clone_from(&overlay.volumes);
@@ -332,7 +372,7 @@ impl Volumes {
         }
         self.files.retain(|path, _| !Path::new(path).starts_with(volume));
         self.disk.tree.create_parents(volume)?;
-        overlay.copy_to(&self.disk.tree, volume, created)
+        overlay.fill(&self.disk.tree, volume, created)
     }
 
     /// Makes the disk's configured files equal to `files`. Returns the paths that have changed.
@@ -355,7 +395,6 @@ impl Volumes {
 
 impl Drop for Volumes {
     fn drop(&mut self) {
-        let _ = self.overlay.take().map(Overlay::unmount);
         for volume in [self.disk(), self.memory()] {
             let _ = unmount(volume, UnmountFlags::DETACH);
         }

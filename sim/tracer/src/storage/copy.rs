@@ -133,7 +133,7 @@ impl Storage {
         Ok(Storage {
             disk: Volume::new(&tree.disk)?,
             memory: Volume::new(&tree.memory)?,
-            pinned: BTreeMap::new(),
+            mount_devices: Vec::new(),
             model: self.model.clone(),
             identities: self.identities.copy(keys),
             syncs: self.syncs.clone(),

@@ -2,10 +2,12 @@
 
 use super::{FileKey, OpenFile, Storage};
 use crate::disk::{InodeId, Times};
+use crate::ipc::Mount;
 use crate::snapshot::Keys;
 use rustix::fs::{FileType, OFlags, makedev};
 use rustix::process::{Resource, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::fd::OwnedFd;
 
 /// The first sequential inode number. A file gets the next number when a program creates it or
 /// first observes it.
@@ -20,6 +22,8 @@ const MEMORY_MINOR: u32 = 20;
 const FIRST_OTHER_MINOR: u32 = 21;
 /// The minor device number of the root file system of a node with an image.
 const IMAGE_MINOR: u32 = 19;
+/// The major device number of a container's mounts, whose minor numbers are their indices.
+const MOUNT_MAJOR: u32 = 253;
 /// A node may use one in this many of the tracer's descriptors for [`Storage::pin`].
 const PINNED_SHARE: u64 = 16;
 
@@ -37,12 +41,24 @@ struct Device {
     is_persistent: bool,
 }
 
-pub(super) struct Identities {
+/// The identities of the files on some devices.
+#[derive(Default)]
+pub(crate) struct FileTable {
     files: BTreeMap<FileKey, Identity>,
-    hashes: BTreeSet<u64>,
     /// The next sequential inode number of each device. The counters are separate, so that
     /// observing host files does not affect the numbers of the node's own files.
     next_numbers: BTreeMap<u64, u64>,
+    /// The files of overlays that programs may have changed; see [`Storage::pin`].
+    pinned: BTreeMap<FileKey, OwnedFd>,
+}
+
+#[derive(Default)]
+pub(super) struct Identities {
+    own: FileTable,
+    /// The files on `shared_devices`. The table is here only while the node's threads run.
+    shared: FileTable,
+    shared_devices: Vec<u64>,
+    hashes: BTreeSet<u64>,
     devices: BTreeMap<u64, Device>,
     /// The timestamp for files that already existed when the node's storage was created.
     epoch: i128,
@@ -50,47 +66,52 @@ pub(super) struct Identities {
 
 impl Identities {
     pub(super) fn new(epoch: i128) -> Identities {
-        let (files, hashes, next_numbers, devices) = Default::default();
-        Identities { files, hashes, next_numbers, devices, epoch }
+        Identities { epoch, ..Identities::default() }
     }
 
     pub(super) fn copy(&self, keys: &Keys) -> Identities {
         let mut copy = Identities { hashes: self.hashes.clone(), ..Identities::new(self.epoch) };
-        copy.files.extend(self.files.iter().filter_map(|(key, it)| Some((keys.get(*key)?, *it))));
-        copy.next_numbers.extend(self.next_numbers.iter().map(|(id, it)| (keys.device(*id), *it)));
+        let FileTable { files, next_numbers, .. } = &self.own;
+        copy.own.files.extend(files.iter().filter_map(|(key, it)| Some((keys.get(*key)?, *it))));
+        copy.own.next_numbers.extend(next_numbers.iter().map(|(id, it)| (keys.device(*id), *it)));
         copy.devices.extend(self.devices.iter().map(|(id, it)| (keys.device(*id), it.clone())));
         copy
     }
 
-    /// Forgets the identities of all files, because rebuilding the volumes changes their host inode
-    /// numbers.
-    pub(super) fn forget_files(&mut self) {
-        self.files.clear();
+    /// Forgets the identities of the files on the node's volumes, because rebuilding those changes
+    /// their host inode numbers.
+    pub(super) fn forget_files(&mut self, volumes: [u64; 2]) {
+        self.own.files.retain(|key, _| !volumes.contains(&key.device));
         self.hashes.clear();
     }
 
-    /// Forgets all devices except the node's two volumes, because the host may reuse the numbers of
-    /// unmounted devices at the next boot.
-    pub(super) fn forget_devices_except(&mut self, kept: [u64; 2]) {
-        self.files.retain(|key, _| kept.contains(&key.device));
-        self.next_numbers.retain(|device, _| kept.contains(device));
+    /// Forgets unmounted devices, because the host may reuse their numbers at the next boot.
+    pub(super) fn forget_devices(&mut self, is_unmounted: &dyn Fn(u64) -> bool) {
+        self.own.files.retain(|key, _| !is_unmounted(key.device));
+        self.own.next_numbers.retain(|device, _| !is_unmounted(*device));
+        self.own.pinned.retain(|key, _| !is_unmounted(key.device));
         self.devices.clear();
     }
 
+    fn table_for(&mut self, device: u64) -> &mut FileTable {
+        if self.shared_devices.contains(&device) { &mut self.shared } else { &mut self.own }
+    }
+
     pub(super) fn get(&self, key: FileKey) -> Option<InodeId> {
-        self.files.get(&key).map(|identity| identity.id)
+        self.own.files.get(&key).or_else(|| self.shared.files.get(&key)).map(|it| it.id)
     }
 
     pub(super) fn get_or_assign(&mut self, key: FileKey) -> &mut Identity {
-        self.files.entry(key).or_insert_with(|| {
-            let next = self.next_numbers.entry(key.device).or_insert(FIRST_NUMBER);
+        let (epoch, table) = (self.epoch, self.table_for(key.device));
+        table.files.entry(key).or_insert_with(|| {
+            let next = table.next_numbers.entry(key.device).or_insert(FIRST_NUMBER);
             *next += 1;
-            Identity { id: InodeId(*next - 1), times: Times::all(self.epoch) }
+            Identity { id: InodeId(*next - 1), times: Times::all(epoch) }
         })
     }
 
     pub(super) fn insert(&mut self, key: FileKey, identity: Identity) {
-        self.files.insert(key, identity);
+        self.own.files.insert(key, identity);
     }
 
     /// Assigns an inode number from a hash of the file's path, so that the number does not depend
@@ -106,6 +127,23 @@ impl Identities {
 }
 
 impl Storage {
+    /// Records the host's device of each of a container's `mounts`.
+    pub(crate) fn set_mounts(&mut self, mounts: &[Mount], devices: Vec<u64>) {
+        let shared = mounts.iter().zip(&devices).filter(|(mount, _)| mount.shared_name.is_some());
+        self.identities.shared_devices = shared.map(|(_, device)| *device).collect();
+        self.mount_devices = devices;
+    }
+
+    /// Returns the devices that other nodes have mounted too.
+    pub(crate) fn shared_devices(&self) -> &[u64] {
+        &self.identities.shared_devices
+    }
+
+    /// Takes the run's table of shared files, or gives it back.
+    pub(crate) fn swap_shared_files(&mut self, table: &mut FileTable) {
+        std::mem::swap(&mut self.identities.shared, table);
+    }
+
     pub(crate) fn virtual_inode(&mut self, device: u64, inode: u64) -> u64 {
         self.id(FileKey { device, inode }).0
     }
@@ -123,11 +161,12 @@ impl Storage {
             return;
         }
         let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / PINNED_SHARE;
+        let pinned = &mut self.identities.table_for(file.stat.st_dev).pinned;
         // An open file description would delay the release of its locks, unlike `O_PATH`.
-        if (self.pinned.len() as u64) < limit
+        if (pinned.len() as u64) < limit
             && let Ok(fd) = file.reopen(OFlags::PATH)
         {
-            self.pinned.insert(file.key(), fd);
+            pinned.insert(file.key(), fd);
         }
     }
 
@@ -141,6 +180,8 @@ impl Storage {
     pub(crate) fn virtual_device(&self, device: u64) -> Option<u64> {
         if self.is_disk(device) {
             Some(makedev(8, 1))
+        } else if let Some(index) = self.mount_devices.iter().position(|it| *it == device) {
+            Some(makedev(MOUNT_MAJOR, index as u32))
         } else if self.is_image(device) {
             Some(makedev(0, IMAGE_MINOR))
         } else if self.is_node_volume(device) {

@@ -3,7 +3,7 @@
 
 use super::identity::Identity;
 use super::{Name, OpenFile, Storage};
-use crate::disk::{InodeId, NameOperation, SyncScope, Times};
+use crate::disk::{InodeId, NameOperation, Times};
 use crate::error::{During, Error};
 use rustix::fs::{CWD, FileType};
 use rustix::io::{Errno, Result};
@@ -26,9 +26,7 @@ impl Storage {
         self.identities.insert(root.key(), identity);
         self.add_inode(&root, true)?;
         self.import_children(&root, b"disk")?;
-        if let Some(model) = &mut self.model {
-            model.sync(&SyncScope::Everything, model.next_sequence());
-        }
+        self.sync_everything();
         Ok(())
     }
 

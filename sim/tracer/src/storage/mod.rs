@@ -23,6 +23,7 @@ pub(crate) use aio::{AioContext, AioContextId, AioEvent};
 pub(crate) use changes::Name;
 pub(crate) use copy::TreeCopy;
 pub(crate) use file::{FileKey, OpenFile};
+pub(crate) use identity::FileTable;
 pub(crate) use import::Numbering;
 pub(crate) use reservations::BLOCK_SIZE;
 pub(crate) use syncs::SyncRequest;
@@ -35,7 +36,6 @@ use identity::Identities;
 use mappings::Mappings;
 use reservations::Reservations;
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use syncs::Syncs;
 
@@ -56,10 +56,10 @@ impl Volume {
 pub(crate) struct Storage {
     disk: Volume,
     memory: Volume,
-    /// The device of the root file system during this boot, if the node has an image.
+    /// The device of the root file system, if the node has an image.
     pub(crate) image_device: Option<u64>,
-    /// The files of the image that programs may have changed; see [`Storage::pin`].
-    pinned: BTreeMap<FileKey, OwnedFd>,
+    /// The devices of a container's bind mounts and named volumes.
+    mount_devices: Vec<u64>,
     settings: DiskSettings,
     clock: Clock,
     /// Nanoseconds since the storage was created.
@@ -98,7 +98,7 @@ impl Storage {
             disk: Volume::new(disk)?,
             memory: Volume::new(memory)?,
             image_device: None,
-            pinned: BTreeMap::new(),
+            mount_devices: Vec::new(),
             settings,
             clock,
             elapsed: 0,
@@ -134,10 +134,17 @@ impl Storage {
         self.close_all();
         self.syncs.clear();
         self.aio.contexts.clear();
-        self.identities.forget_devices_except([self.disk.device, self.memory.device]);
-        self.pinned.clear();
-        let image_device = self.image_device.take();
-        self.reservations.retain(|key, it| it.file.is_some() && Some(key.device) != image_device);
+        let volumes = [self.disk.device, self.memory.device];
+        let kept = [&volumes, self.image_device.as_slice(), &self.mount_devices].concat();
+        self.identities.forget_devices(&|device| !kept.contains(&device));
+        self.reservations.retain(|key, it| it.file.is_some() && volumes.contains(&key.device));
+    }
+
+    /// Discards the state of a container's root file system, which no later boot uses.
+    pub(crate) fn forget_image(&mut self) {
+        if let Some(image) = self.image_device.take() {
+            self.identities.forget_devices(&|device| device == image);
+        }
     }
 
     /// Rebuilds the disk in its state after a power loss.
@@ -168,22 +175,23 @@ impl Storage {
         self.model.as_mut().ok_or("the settings exclude power loss").during("rebuild the disk")
     }
 
-    /// Whether a host device is one of the node's two volumes, or the overlay on its image.
+    /// Whether a host device is one of the node's two volumes, or an overlay of its container.
     pub(crate) fn is_node_volume(&self, device: u64) -> bool {
         self.is_disk(device) || device == self.memory.device || self.is_image(device)
     }
 
+    /// Whether a host device is an overlay on the cache: a root file system or a mount.
     pub(crate) fn is_image(&self, device: u64) -> bool {
-        self.image_device == Some(device)
+        self.image_device == Some(device) || self.mount_devices.contains(&device)
     }
 
     pub(crate) fn is_disk(&self, device: u64) -> bool {
         device == self.disk.device
     }
 
-    /// Whether the node has ever had a FIFO, which can make `open` block.
+    /// Whether the node may have a FIFO, which can make `open` block.
     pub(crate) fn has_fifos(&self) -> bool {
-        self.has_fifos
+        self.has_fifos || !self.shared_devices().is_empty()
     }
 
     pub(crate) fn can_fill(&self) -> bool {

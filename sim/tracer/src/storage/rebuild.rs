@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 
 impl Storage {
     pub(super) fn rebuild(&mut self) -> Result<(), Error> {
-        self.identities.forget_files();
+        self.identities.forget_files([self.disk.device, self.memory.device]);
         self.reservations.clear();
         remove_children(&self.disk.path).during("empty the disk")?;
         if let Some(model) = &self.model {

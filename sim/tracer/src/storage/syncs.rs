@@ -112,6 +112,14 @@ impl Storage {
         self.syncs.results.remove(&id)
     }
 
+    /// Makes the whole disk durable, without taking any time.
+    pub(crate) fn sync_everything(&mut self) {
+        self.clean_all_mappings();
+        if let Some(model) = &mut self.model {
+            model.sync(&SyncScope::Everything, model.next_sequence());
+        }
+    }
+
     pub(super) fn sync_now(&mut self, key: FileKey) {
         let id = self.id(key);
         if let Some(model) = self.model_for(key.device) {

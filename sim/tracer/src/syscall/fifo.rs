@@ -24,7 +24,12 @@ pub(super) fn open(
     let wait = || Ok(Action::Block(Wait::new(Interruption::Restartable).on(WaitKey::Fifo)));
     let seen = cx.progress.state.as_ref().and_then(|state| state.downcast_ref::<WritersSeen>());
     let has_waited = seen.is_some();
-    if seen.is_some_and(|seen| seen.0 == writers) {
+    // `fifo_writers` does not count the writers on other nodes.
+    let has_remote_writer = match &cx.progress.held {
+        Some(reader) if cx.node.polls_shared_mounts => has_writer(reader)?,
+        _ => false,
+    };
+    if seen.is_some_and(|seen| seen.0 == writers) && !has_remote_writer {
         return wait();
     }
     let arguments = [directory.0 as u64, path.0.raw(), (flags | libc::O_NONBLOCK) as u64, 0];

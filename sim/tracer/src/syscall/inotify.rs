@@ -40,7 +40,11 @@ pub(super) fn inotify_add_watch(cx: &mut Context<'_>, _: Fd, path: PathPtr, mask
     let device = cx.tracee.scratch().cast::<u64>();
     let arguments = [libc::AT_FDCWD as u64, path.0.raw(), device.raw(), flags as u64];
     let is_host_file = match cx.tracee.execute(libc::SYS_newfstatat, &arguments) {
-        Ok(_) => !cx.node.storage.is_node_volume(cx.tracee.read(device)?),
+        Ok(_) => {
+            let device = cx.tracee.read(device)?;
+            cx.node.poll_if_shared(device);
+            !cx.node.storage.is_node_volume(device)
+        }
         Err(Failure::Errno(_)) => false,
         Err(failure) => return Err(failure),
     };

@@ -18,6 +18,7 @@ mod inotify;
 mod io;
 mod lock;
 pub(crate) mod log;
+mod open_files;
 mod poll;
 mod process;
 mod sdk;
@@ -38,6 +39,7 @@ pub(crate) use diagnostics::ReportFiles;
 pub(crate) use fs::{Closing, HeldFile, OpenMapping, close_after_exit, close_unmapped};
 pub(crate) use futex::wake_after_exit;
 pub(crate) use go_runtime::GoMonitor;
+pub(crate) use open_files::{capped_open_files, translates_limit};
 
 use crate::arch::Call;
 use crate::ipc::Warning;

@@ -551,6 +551,9 @@ pub(crate) fn passes_through(call: Call) -> bool {
 pub(crate) fn dispatch(cx: &mut Context<'_>) -> Handled {
     match row(cx.call.number) {
         _ if cx.node.lacks_ids_for(cx.call.number) => super::credentials::change_ids(cx),
+        _ if super::translates_limit(&cx.node.boot, cx.call.number) => {
+            super::open_files::translate_limit(cx)
+        }
         Some(row) => (row.handle)(cx),
         None => cx.refuse(name(cx.call.number), Errno::NOSYS),
     }

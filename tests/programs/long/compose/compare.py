@@ -45,7 +45,7 @@ def summarize_service(name: str, project: Table) -> Table:
         "environment": service.get("environment", {}),
         "probe": test and (["/bin/sh", "-c"] if test[0] == "CMD-SHELL" else []) + test[1:],
         "timeout": test and service["healthcheck"].get("timeout", "30s"),
-        "copy": binds,
+        "binds": binds,
         "read_only": sorted(read_only + (["/"] if service.get("read_only") else [])),
         "volumes": sorted(it["target"] for it in mounts if it["type"] == "volume"),
         "after": sorted(key for key, it in conditions.items() if it != "service_started"),
@@ -57,15 +57,17 @@ def summarize_service(name: str, project: Table) -> Table:
 
 def summarize_kind(name: str, scenario: Table, directory: Path) -> Table:
     program = scenario["config"]["programs"][name]
+    mounts = program.get("mounts", {})
+    binds = {key: str(directory / it) for key, it in mounts.items() if it.startswith(".")}
     keys = (*COPIED_KEYS, "image", "entrypoint", "command", "address")
     return {key: program.get(key) for key in keys} | {
         "nodes": scenario["cluster"]["nodes"][name],
         "environment": program.get("environment", {}),
         "probe": program["ready"].get("command"),
         "timeout": program["ready"].get("timeout"),
-        "copy": {key: str(directory / it) for key, it in program.get("copy", {}).items()},
+        "binds": binds,
         "read_only": sorted(program.get("read_only", [])),
-        "volumes": sorted(program.get("volumes", [])),
+        "volumes": sorted({*program.get("volumes", []), *mounts} - binds.keys()),
         "after": sorted(program.get("after", [])),
         "after_start": sorted(program.get("after_start", [])),
         "aliases": program.get("aliases", []),

@@ -7,7 +7,6 @@ use super::source::Remarks;
 use super::volumes::Source;
 use super::yaml::{Node, Value};
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
 /// The beginnings of texts that squall replaces in commands, environment values and files.
@@ -25,6 +24,7 @@ pub(super) struct Launch {
     pub(super) command: Vec<String>,
     pub(super) working_dir: Option<String>,
     pub(super) volumes: Vec<String>,
+    pub(super) mounts: BTreeMap<String, String>,
     pub(super) tmpfs: Vec<String>,
     pub(super) read_only: Vec<String>,
     pub(super) init: Vec<Vec<String>>,
@@ -61,21 +61,17 @@ pub(super) fn launch_image(service: &Service, project: &str, remarks: &mut Remar
             // Every node has this tmpfs.
             Source::Memory if mount.target == "/dev/shm" => {}
             Source::Memory => launch.tmpfs.push(mount.target.clone()),
-            Source::Volume(_) => {}
-            Source::Host(path) => drop(launch.copy.insert(mount.target.clone(), path.clone())),
+            Source::Volume(_) if !mount.is_shared => launch.volumes.push(mount.target.clone()),
+            Source::Volume(_) | Source::Host(_) | Source::EmptyDirectory(_) => {
+                launch.mounts.extend(mount.scenario_source().map(|it| (mount.target.clone(), it)));
+            }
             Source::Text(text) => drop(launch.files.insert(mount.target.clone(), text.clone())),
         }
         if mount.is_read_only {
             launch.read_only.push(mount.target.clone());
         }
-        if mount.is_persistent {
+        if matches!(mount.source, Source::EmptyDirectory(_)) && !mount.is_shared {
             launch.volumes.push(mount.target.clone());
-        } else if let Some(path) = mount.host_path()
-            && !mount.is_read_only
-            && launch.volumes.iter().all(|volume| !Path::new(&mount.target).starts_with(volume))
-        {
-            let note = format!("each boot resets {path}; add `ro`, or mount its directory");
-            remarks.note(&mount.at, note);
         }
     }
     launch
@@ -144,6 +140,7 @@ pub(super) fn to_table(service: &Service, launch: &Launch, is_job: bool, names: 
     table.add("init", (!init.is_empty()).then_some(Value::List(init)));
     table.add_text("working_dir", launch.working_dir.as_deref());
     table.add_list("volumes", &launch.volumes, str::to_string);
+    table.add("recreate_on", launch.image.as_ref().map(|_| Value::List(Vec::new())));
     table.add_list("tmpfs", &launch.tmpfs, str::to_string);
     table.add_list("read_only", &launch.read_only, str::to_string);
     table.add("ready", Some(readiness(service, launch, is_job, Table::new(&table.0)).0.value));
@@ -169,7 +166,12 @@ pub(super) fn to_table(service: &Service, launch: &Launch, is_job: bool, names: 
     table.add_text("hostname", service.network.hostname.as_deref());
     table.add_list("aliases", names.aliases_of(&service.name), str::to_string);
     table.add("address", service.network.address.map(|it| Value::Text(it.to_string())));
+    table.add_text("sidecar_of", service.sidecar_of.as_ref().map(|name| names.kind_of(name)));
+    let open_files =
+        service.open_files.map(|count| table.0.with(Value::Literal(count.to_string())));
+    table.add("limits", open_files.map(|count| count.under("open_files").value));
     table.add_map("environment", &launch.environment, escape);
+    table.add_map("mounts", &launch.mounts, str::to_string);
     table.add_map("copy", &launch.copy, str::to_string);
     table.add_map("files", &launch.files, escape);
     table.0
@@ -187,6 +189,7 @@ fn readiness(service: &Service, launch: &Launch, is_job: bool, mut ready: Table)
         Some(Probe::Http { port, path }) => {
             ready.add_literal("port", Some(port));
             ready.add_text("http", Some(path));
+            ready.add_literal("loopback", Some(&true));
         }
         Some(Probe::Command(words)) => ready.add_list("command", words, escape),
         None => {

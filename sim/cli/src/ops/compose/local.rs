@@ -46,6 +46,9 @@ pub(super) fn launch(service: &mut Service, remarks: &mut Remarks) -> Launch {
     rewrite_texts(&mut launch, &service.mounts);
     enter_working_dir(&mut launch, service, remarks);
     add_mounts(&mut launch, &service.mounts, remarks);
+    if service.open_files.take().is_some() {
+        remarks.skip(&service.at, format!("{}.ulimits.nofile", service.name));
+    }
     if service.is_read_only {
         remarks.skip(&service.at, format!("{}.read_only", service.name));
     }
@@ -184,10 +187,13 @@ fn add_mounts(launch: &mut Launch, mounts: &[Mount], remarks: &mut Remarks) {
         if mount.is_read_only || mount.source == Source::Memory {
             remarks.note(&mount.at, format!("{} is writable and on the node's disk", mount.target));
         }
+        if mount.is_shared && mount.is_persistent && !mount.is_read_only {
+            remarks.note(&mount.at, format!("without images, nodes cannot share {}", mount.target));
+        }
         match &mount.source {
             Source::Host(source) => drop(launch.copy.insert(mount.name.clone(), source.clone())),
             Source::Text(text) => drop(launch.files.insert(mount.name.clone(), text.clone())),
-            Source::Volume(_) | Source::Memory => {
+            Source::EmptyDirectory(_) | Source::Volume(_) | Source::Memory => {
                 launch.init.insert(0, vec!["mkdir".to_string(), "-p".to_string(), path]);
             }
         }

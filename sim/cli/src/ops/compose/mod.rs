@@ -88,7 +88,7 @@ pub(crate) fn translate(
     let remarks = &mut project.remarks;
     resolve_dependencies(&mut services, remarks)?;
     network::connect(&mut services, remarks);
-    volumes::report_shared(&services, remarks);
+    volumes::mark_shared(&mut services);
     let names = Names::assign(&services);
     let mut scenario = default_scenario(file, &services, overrides.as_ref())?;
     let mut comments = Vec::from(COMMENTS.map(|(key, text)| (key.to_string(), text.to_string())));

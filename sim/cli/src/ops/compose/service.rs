@@ -41,6 +41,9 @@ pub(super) struct Service {
     pub(super) health: HealthCheck,
     pub(super) dependencies: Vec<Dependency>,
     pub(super) network: Network,
+    /// The service whose network namespace this one joins.
+    pub(super) sidecar_of: Option<String>,
+    pub(super) open_files: Option<u32>,
     pub(super) replicas: u32,
     pub(super) restart: Option<&'static str>,
     pub(super) user: Option<String>,
@@ -88,6 +91,7 @@ pub(super) fn read(
     let working_dir = fields.take("working_dir").filter(|it| it.text().ok() != Some(""));
     let stop_timeout = fields.take("stop_grace_period");
     let published = read_ports(fields.take_list("ports")?)?;
+    let mut dependencies = read_dependencies(&mut fields, &network, remarks)?;
     let service = Service {
         name: name.to_string(),
         image: fields.take_text("image")?,
@@ -104,7 +108,9 @@ pub(super) fn read(
         ports: [published.clone(), read_ports(fields.take_list("expose")?)?].concat(),
         published,
         health: health::read(fields.take_fields("healthcheck")?, remarks)?,
-        dependencies: read_dependencies(&mut fields, &network, remarks)?,
+        sidecar_of: read_network_mode(&mut fields, &mut dependencies),
+        open_files: read_open_files(&mut fields, remarks)?,
+        dependencies,
         network,
         replicas,
         restart: read_restart(&mut fields, &mut deploy, remarks)?,
@@ -200,7 +206,8 @@ fn read_environment(
         long.finish(&mut project.remarks);
         let path = project.dir.join(path);
         if path.is_file() {
-            environment.extend(project.variables.read_env_file(&path, &mut project.remarks)?);
+            let scope = project.variables.with_fallbacks(&environment);
+            environment.extend(scope.read_env_file(&path, &mut project.remarks)?);
         } else if is_required {
             return Err(at.error(format!("there is no file {}", path.display())));
         }
@@ -279,6 +286,32 @@ fn read_dependencies(
         }
     }
     Ok(dependencies)
+}
+
+/// Reads `network_mode: service:NAME`, which implies a dependency. Other modes stay in `fields`.
+fn read_network_mode(fields: &mut Fields, dependencies: &mut Vec<Dependency>) -> Option<String> {
+    let (_, node) = fields.entries.iter().find(|(key, _)| key == "network_mode")?;
+    let name = node.text().ok()?.strip_prefix("service:")?.to_string();
+    let at = fields.take("network_mode")?.at;
+    if let Some(declared) = dependencies.iter_mut().find(|other| other.name == name) {
+        declared.is_required = true;
+    } else {
+        let (name, condition) = (name.clone(), Condition::Started);
+        dependencies.push(Dependency { name, at, is_required: true, condition });
+    }
+    Some(name)
+}
+
+/// Reads the hard limit of `ulimits.nofile`.
+fn read_open_files(fields: &mut Fields, remarks: &mut Remarks) -> Result<Option<u32>, CliError> {
+    /// Linux's default for `fs.nr_open`.
+    const UNLIMITED: u32 = 1 << 20;
+    let mut limits = fields.take_fields("ulimits")?;
+    let node = limits.take("nofile");
+    limits.finish(remarks);
+    let Some(node) = node else { return Ok(None) };
+    let hard = node.get("hard").unwrap_or(&node);
+    Ok(Some(if hard.text().ok() == Some("-1") { UNLIMITED } else { hard.count()? }))
 }
 
 fn read_restart(

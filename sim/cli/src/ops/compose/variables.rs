@@ -38,6 +38,13 @@ impl<'a> Variables<'a> {
         Ok(())
     }
 
+    /// Returns these variables, and those of `others` that are not set.
+    pub(super) fn with_fallbacks(&self, others: &BTreeMap<String, String>) -> Variables<'a> {
+        let mut from_files = others.clone();
+        from_files.extend(self.from_files.clone());
+        Variables { shell: self.shell, from_files, expansion: self.expansion.clone() }
+    }
+
     pub(super) fn set(&mut self, name: &str, value: &str) {
         self.from_files.insert(name.to_string(), value.to_string());
     }

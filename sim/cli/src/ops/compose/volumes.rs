@@ -3,9 +3,10 @@
 use super::loader::Project;
 use super::merge::PathBase;
 use super::service::Service;
-use super::source::{Location, Remarks};
+use super::source::Location;
 use super::yaml::{Fields, Node, Value};
 use crate::host::exit::CliError;
+use std::collections::BTreeMap;
 
 const HONOURED_TMPFS_OPTIONS: [&str; 6] = ["rw", "ro", "exec", "nosuid", "nodev", "mode=1777"];
 
@@ -19,6 +20,8 @@ pub(super) struct Mount {
     /// Whether this is a directory whose changes outlive the container.
     pub(super) is_persistent: bool,
     pub(super) is_read_only: bool,
+    /// Whether several nodes have this source.
+    pub(super) is_shared: bool,
     /// The name in the directory of a node that runs a local program.
     pub(super) name: String,
 }
@@ -27,6 +30,8 @@ pub(super) struct Mount {
 pub(super) enum Source {
     /// A file or directory, relative to the project directory.
     Host(String),
+    /// An empty directory, relative to the project directory.
+    EmptyDirectory(String),
     /// A directory that starts empty, with its name if it has one.
     Volume(Option<String>),
     /// The contents of a config or a secret.
@@ -37,11 +42,30 @@ pub(super) enum Source {
 impl Mount {
     fn new(at: Location, source: Source, target: &str) -> Mount {
         let (target, name) = (target.trim_end_matches('/').to_string(), String::new());
-        Mount { at, source, target, is_persistent: false, is_read_only: true, name }
+        Mount {
+            at,
+            source,
+            target,
+            is_persistent: false,
+            is_read_only: true,
+            is_shared: false,
+            name,
+        }
     }
 
     pub(super) fn host_path(&self) -> Option<&str> {
         if let Source::Host(path) = &self.source { Some(path) } else { None }
+    }
+
+    /// Returns the source for a program's `mounts`, if this is a bind mount or a named volume.
+    pub(super) fn scenario_source(&self) -> Option<String> {
+        match &self.source {
+            Source::Host(path) | Source::EmptyDirectory(path) => {
+                Some(if path.starts_with(['.', '/']) { path.clone() } else { format!("./{path}") })
+            }
+            Source::Volume(name) => name.clone(),
+            Source::Text(_) | Source::Memory => None,
+        }
     }
 
     pub(super) fn node_path(&self) -> String {
@@ -153,7 +177,7 @@ fn read_volume(node: Node, path: &str, project: &mut Project<'_>) -> Result<Moun
     };
     let source = match (kind.as_str(), long.take_text("source")?) {
         ("bind", None) => return Err(missing("source")),
-        ("bind", Some(path)) if is_empty_directory(&path) => Source::Volume(Some(path)),
+        ("bind", Some(path)) if is_empty_directory(&path) => Source::EmptyDirectory(path),
         ("bind", Some(path)) if is_absolute(&path) || project.dir.join(&path).exists() => {
             Source::Host(path)
         }
@@ -162,7 +186,8 @@ fn read_volume(node: Node, path: &str, project: &mut Project<'_>) -> Result<Moun
         }
         ("bind", Some(path)) => {
             remarks.note(&at, format!("{path} does not exist, so {target} starts empty"));
-            Source::Volume(Some(path))
+            // The name of a volume has no slash, and no name in Compose has a colon.
+            Source::Volume(Some(format!("bind:{}", path.replace('/', ":"))))
         }
         ("volume", name) => Source::Volume(name),
         ("tmpfs", _) => Source::Memory,
@@ -176,7 +201,7 @@ fn read_volume(node: Node, path: &str, project: &mut Project<'_>) -> Result<Moun
     long.finish(remarks);
     let is_persistent = match &source {
         Source::Host(path) => !is_read_only && project.dir.join(path).is_dir(),
-        Source::Volume(_) => true,
+        Source::EmptyDirectory(_) | Source::Volume(_) => true,
         Source::Text(_) | Source::Memory => false,
     };
     Ok(Mount { is_persistent, is_read_only, ..Mount::new(at, source, &target) })
@@ -217,20 +242,16 @@ fn read_config(
     Ok(Mount { is_read_only, ..Mount::new(at, source, &target) })
 }
 
-/// Reports each directory that one node can change and another has mounted too.
-pub(super) fn report_shared(services: &[Service], remarks: &mut Remarks) {
-    let mounts = || services.iter().flat_map(|it| it.mounts.iter().map(move |mount| (it, mount)));
-    let mut reported = Vec::new();
-    for (_, mount) in mounts().filter(|(_, it)| it.is_persistent && !it.is_read_only) {
-        let (Source::Host(name) | Source::Volume(Some(name))) = &mount.source else { continue };
-        let uses_volume = |it: &&Service| it.mounts.iter().any(|it| it.source == mount.source);
-        let users: Vec<&Service> = services.iter().filter(uses_volume).collect();
-        if (users.len() > 1 || users[0].replicas > 1) && !reported.contains(&name) {
-            reported.push(name);
-            let users = Vec::from_iter(users.iter().map(|it| it.name.as_str())).join(", ");
-            let note = format!("nodes cannot share `{name}`: each node of {users} has its own");
-            remarks.note(&mount.at, note);
+/// Sets [`Mount::is_shared`].
+pub(super) fn mark_shared(services: &mut [Service]) {
+    let mut counts = BTreeMap::<String, usize>::new();
+    for service in services.iter() {
+        for source in service.mounts.iter().filter_map(Mount::scenario_source) {
+            *counts.entry(source).or_default() += service.replicas as usize;
         }
+    }
+    for mount in services.iter_mut().flat_map(|service| &mut service.mounts) {
+        mount.is_shared = mount.scenario_source().is_some_and(|source| counts[&source] > 1);
     }
 }
 

@@ -243,7 +243,8 @@ pub(super) fn parse(text: &str, start: &Location) -> Result<Vec<Node>, CliError>
     if let Some(index) = text.lines().position(has_false_space) {
         return Err(start.with_line(index + 1).error("replace the no-break space with a space"));
     }
-    let parser = Parser::new_from_str(text);
+    let text = indent_flow_lines(text);
+    let parser = Parser::new_from_str(&text);
     let mut builder =
         Builder { parser, start, anchors: BTreeMap::new(), expansion: Expansion::default() };
     let mut documents = Vec::new();
@@ -257,6 +258,23 @@ pub(super) fn parse(text: &str, start: &Location) -> Result<Vec<Node>, CliError>
             },
         }
     }
+}
+
+/// Indents the lines within `[...]` and `{...}` that YAML wants deeper, since Compose accepts them.
+fn indent_flow_lines(text: &str) -> String {
+    /// The errors of the parser have no kinds.
+    const MESSAGES: [&str; 2] = ["invalid indentation", "invalid indentation in flow construct"];
+    /// Each repair parses the text again, which may add up to this many bytes.
+    const BUDGET: usize = 32 << 20;
+    let (mut text, mut parsed) = (text.to_string(), 0);
+    while parsed < BUDGET {
+        let error = Parser::new_from_str(&text).find_map(Result::err);
+        let Some(error) = error.filter(|error| MESSAGES.contains(&error.info())) else { break };
+        let earlier = text.split_inclusive('\n').take(error.marker().line() - 1);
+        text.insert_str(earlier.map(str::len).sum(), &" ".repeat(16));
+        parsed += text.len();
+    }
+    text
 }
 
 struct Builder<'a> {

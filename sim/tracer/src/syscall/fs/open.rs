@@ -92,6 +92,11 @@ fn open_file(
     }
     if is_writing && let Some(file) = &existing {
         cx.node.storage.pin(file);
+        if let Some(path) = cx.node.redirect_init_output(file) {
+            let name = cx.tracee.scratch();
+            cx.tracee.write_array(name, format!("{path}\0").as_bytes())?;
+            return cx.tracee.execute(libc::SYS_open, &[name.raw(), flags as u64, 0]).and_then(ok);
+        }
     }
     if let Some(file) = existing
         && file.file_type() == FileType::Fifo
@@ -100,6 +105,7 @@ fn open_file(
         if !cx.node.storage.is_node_volume(file.stat.st_dev) {
             return fail(Errno::ACCESS);
         }
+        cx.node.poll_if_shared(file.stat.st_dev);
         return fifo::open(cx, dirfd, path_pointer, flags, file.stat.st_ino);
     }
     if ![libc::O_CREAT, libc::O_TRUNC, libc::O_TMPFILE, libc::O_DIRECT].into_iter().any(has) {

@@ -73,7 +73,7 @@ fn sync_file(cx: &mut Context<'_>, fd: Fd, data_only: bool) -> Handled {
     begin(cx, vec![SyncRequest::File { key: key_of(file), bytes: 0..u64::MAX, data_only }], 0)
 }
 
-/// Warns if a program syncs data that the next boot discards with the changes to the image.
+/// Warns if a program syncs data in a container that is not on the node's disk.
 pub(super) fn warn_if_in_image(
     cx: &mut Context<'_>,
     fd: Fd,
@@ -93,7 +93,10 @@ pub(super) fn warn_if_in_image(
         return Ok(());
     }
     let end = path.iter().rposition(|byte| *byte == b'/').unwrap_or(0).max(1);
-    cx.node.warn(Warning::SyncOutsideVolume(String::from_utf8_lossy(&path[..end]).into()));
+    let directory = String::from_utf8_lossy(&path[..end]).into();
+    let is_reset = cx.node.storage.image_device == Some(file.stat.st_dev) && !cx.node.may_restart();
+    let warning = if is_reset { Warning::SyncOutsideVolume } else { Warning::SyncOutsideDisk };
+    cx.node.warn(warning(directory));
     Ok(())
 }
 

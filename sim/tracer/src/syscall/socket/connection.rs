@@ -61,6 +61,7 @@ pub(in crate::syscall) fn accept4(
         result => result?,
     };
     if !name.is_null() {
+        let peer = cx.node.network.show_peer(peer);
         address::write(cx, name, size, &address::encode(peer, listener.ipv6))?;
     }
     // The descriptor is created first, so that the connection stays in the accept queue if the

@@ -22,6 +22,7 @@ fn path(name: &[u8]) -> Option<&[u8]> {
 pub(super) fn check_destination(cx: &mut Context<'_>, name: &[u8]) -> Result<(), Failure> {
     let Some(path) = path(name) else { return Ok(()) };
     let stat = fs::stat_path(cx, Fd(libc::AT_FDCWD), path)?;
+    cx.node.poll_if_shared(stat.st_dev);
     if cx.node.storage.is_node_volume(stat.st_dev) { Ok(()) } else { fail(Errno::CONNREFUSED) }
 }
 
@@ -32,6 +33,8 @@ pub(super) fn bind(cx: &mut Context<'_>, name: &[u8]) -> Handled {
     let Some(path) = path(name) else { return Ok(Action::PassThrough) };
     cx.execute_original()?;
     fs::record_created(cx, path)?;
+    let device = fs::stat_path(cx, Fd(libc::AT_FDCWD), path)?.st_dev;
+    cx.node.poll_if_shared(device);
     ok(0)
 }
 

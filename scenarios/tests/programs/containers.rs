@@ -1,0 +1,175 @@
+//! Tests that the services of a Compose project have the files and the habits of containers.
+
+use crate::compose::Project;
+use crate::images::builder::{Layer, write_layout};
+use serde_json::{Value, json};
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::process::Command;
+
+/// Creates a project whose image runs `script` with the service's `command` as its arguments.
+fn project(name: &str, compose: &str, script: &str) -> Project {
+    let project = Project::new(&format!("containers-{name}"), compose);
+    let mut layer = Layer::with_programs("sh cat flock ls mkfifo sleep stat sync");
+    let say = "say() { echo \"<<$*>>\"; }";
+    layer.file("bin/main", 0o755, format!("#!/bin/sh\nset -e\n{say}\n{script}\nexec sleep 999\n"));
+    layer.file("app/modules/library", 0o644, "library\n");
+    layer.file("app/hidden", 0o644, "");
+    write_layout(&project.0.join("image"), &json!({"Entrypoint": ["main"]}), vec![layer]);
+    project
+}
+
+fn with_server(project: Project) -> Project {
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/local_server.c");
+    let built = Command::new("cc").arg(source).arg("-o").arg(project.0.join("server")).status();
+    assert!(built.expect("cc starts").success());
+    project
+}
+
+/// Returns the arguments of each `say` in a run that passes.
+#[track_caller]
+fn said(project: &Project, arguments: &str) -> Vec<String> {
+    let output = project.expect(0, &format!("run {arguments} --logs"));
+    output
+        .lines()
+        .filter(|line| line.trim_start().starts_with('#'))
+        .filter_map(|it| Some(it.split_once("<<")?.1.split_once(">>")?.0.into()))
+        .collect()
+}
+
+const RUN: &str = "compose.yaml --seed 1";
+
+pub(crate) fn files_outlast_all_faults_but_those_that_recreate() {
+    let compose = "
+services: { app: { image: ./image, tmpfs: [/memory], configs: [count] } }
+configs: { count: { content: '0' } }
+x-squall:
+  faults:
+    - { at: 1s, nodes: app, crash: { down: 1s, unsynced: keep } }
+    - { at: 3s, nodes: app, crash: { down: 1s, unsynced: drop } }
+    - { at: 5s, nodes: app, restart: {} }
+    - { at: 7s, nodes: app, address: {} }
+    - { at: 9s, nodes: app, restart: { config: { programs: { app: { command: [new] } } } } }
+    - { at: 11s, nodes: app, wipe: { down: 1s } }";
+    let script = r#"[ ! -e /memory/file ]; : >/memory/file
+        [ ! -e /stamp ] || [ "$(cat /stamp)" = "$(stat -c '%i %y' /count /app/hidden)" ]
+        count=$(cat /count); say $count; echo $((count + 1)) >/count; sync /count
+        echo >>/app/hidden; stat -c '%i %y' /count /app/hidden >/stamp"#;
+    let project = project("restart", compose, script);
+    assert_eq!(said(&project, RUN).concat(), "0123400");
+    for (fault, counts) in [("crash", "0001200"), ("restart", "0120100"), ("address", "0123000")] {
+        let arguments = format!("{RUN} --set config.programs.app.recreate_on=['{fault}']");
+        assert_eq!(said(&project, &arguments).concat(), counts, "{fault}");
+    }
+    let warns = |more| project.expect(0, &format!("run {RUN}{more}")).contains("syncs files in /,");
+    assert!(warns("") && !warns(" --set faults=[]"));
+}
+
+pub(crate) fn writes_before_time_0_are_durable_except_in_older_plans() {
+    let compose = "
+services: { app: { image: ./image, volumes: [/run], healthcheck: { test: cat /run/early } } }
+x-squall: { faults: [{ at: 2s, nodes: app, crash: { down: 1s, unsynced: drop } }] }";
+    let script = "cd /run; say $(cat early late); echo early >early; sleep 1; echo late >late";
+    let project = project("durable", compose, script);
+    assert_eq!(said(&project, &format!("{RUN} --pin plan.json")), ["", "early"]);
+    let text = fs::read_to_string(project.0.join("plan.json")).expect("the plan exists");
+    let mut stored: Value = serde_json::from_str(&text).expect("the plan is JSON");
+    stored["plan"]["config"].as_object_mut().expect("it has a config").remove("durable_start");
+    assert_eq!(said(&project.with("plan.json", stored.to_string()), "plan.json"), ["", ""]);
+}
+
+pub(crate) fn bind_mounts_keep_their_attributes_and_can_contain_volumes() {
+    let compose = "
+services:
+  app: { image: ./image, user: '7', volumes: [./conf:/app, /app/modules, ./conf/key:/key:ro] }
+x-squall: { faults: [{ at: 4s, nodes: app, crash: { down: 1s, unsynced: keep } }] }";
+    let script = "cd /app; say $(ls) $(stat -c %u:%A empty link /key) $(cat modules/* key)
+        sleep 12; echo >new";
+    let project = project("binds", compose, script).with("conf/key", "old");
+    let conf = project.0.join("conf");
+    fs::create_dir(conf.join("empty")).expect("the project is writable");
+    symlink("/absent", conf.join("link")).expect("the project is writable");
+    for (name, mode) in [("key", 0o600), ("empty", 0o710)] {
+        fs::set_permissions(conf.join(name), Permissions::from_mode(mode)).expect("it exists");
+    }
+    let first = "empty key link modules 7:drwx--x--- 7:lrwxrwxrwx 7:-rw------- library old";
+    let kept = said(&project, &format!("{RUN} --pin plan.json --keep kept"));
+    assert_eq!(kept, [first, &first.replace("modules", "modules new")]);
+    assert!(project.0.join("kept/app1/app/new").exists() && !conf.join("new").exists());
+    let project = project.with("compose.yaml", compose.replace("keep", "drop"));
+    assert_eq!(said(&project, RUN), [first, first]);
+
+    let cached_links = || {
+        let copies = fs::read_dir(conf.join("../cache/squall/mounts")).expect("the cache exists");
+        let links = copies.flatten().map(|copy| copy.path().join("root/source/link"));
+        Vec::from_iter(links.flat_map(fs::symlink_metadata).map(|link| link.ino()))
+    };
+    let (before, project) = (cached_links(), project.with("conf/key", "edited"));
+    let output = project.expect(0, "run plan.json --logs");
+    assert!(output.contains("library edited") && output.contains("changed since"), "{output}");
+    assert_eq!((before.len(), cached_links()), (1, before));
+}
+
+pub(crate) fn nodes_share_the_files_locks_and_sockets_of_a_volume() {
+    let compose = "
+services:
+  reader: { image: ./image, command: read, volumes: [data:/data:ro, ./server:/server:ro] }
+  writer: { image: ./image, command: write, volumes: [data:/app/modules, ./server:/server:ro] }
+x-squall:
+  scenario: { duration: 5s, calm: 1s }
+  faults: []";
+    let script = r#"if [ $1 = write ]; then
+            cd /app/modules; sleep 0.1; echo written >file; stat -c '%i %y' file >stamp; mkfifo fifo
+            flock file sh -c 'sleep 1; echo unlocked >late'
+            sleep 0.5; { echo piped; sleep 0.1; } >fifo; exec /server serve socket
+        fi
+        cd /data; sleep 0.5; [ "$(cat stamp)" = "$(stat -c '%i %y' file)" ]
+        say $(cat library file; flock file cat late; cat fifo; sleep 0.5; /server ask socket)"#;
+    let project = with_server(project("shared", compose, script));
+    assert_eq!(said(&project, RUN), ["library written unlocked piped unix"]);
+    project.expect(0, &format!("run {RUN} --check-determinism"));
+}
+
+pub(crate) fn sidecar_and_health_check_reach_the_loopback_interface() {
+    let compose = "
+services:
+  app: { image: ./image, command: 80 81, volumes: [./server:/server:ro] }
+  sidecar: { extends: app, command: 81 80, network_mode: 'service:app' }
+x-squall: { faults: [{ at: 5s, nodes: app, address: {} }] }";
+    let script = "{ sleep 1; say $(/server ask $2); } & exec /server serve $1";
+    let project = with_server(project("sidecar", compose, script));
+    assert_eq!(said(&project, &format!("{RUN} --deny-warnings")), ["127.0.0.1"; 3]);
+
+    let local = "
+services:
+  app: { image: alpine, command: ./server serve 80, healthcheck: { test: curl -f 127.0.0.1 } }";
+    let project = project.with("compose.yaml", local);
+    project.expect(0, "new --compose compose.yaml");
+    assert!(!project.expect(0, "run compose.toml --seed 1").contains("loopback"));
+    project.expect(1, "run compose.toml --seed 1 --set config.programs.app.ready.loopback=false");
+}
+
+pub(crate) fn habits_of_compose_files_and_entrypoints_work() {
+    let compose = "
+services:
+  app:
+    image: ./image
+    env_file: [
+    a.env, b.env
+    ]
+    ulimits: { nofile: { soft: 1024, hard: 2000000000 } }
+x-squall: { faults: [] }";
+    let script = "(exec >/dev/null; say $B $(ls /.dockerenv) >/proc/1/fd/1)
+        ulimit -Sn 100; say $(ulimit -Sn) $(ulimit -Hn); ulimit -n 2000000000
+        ulimit -n 2000000001 || say refused";
+    let project = project("habits", compose, script).with("a.env", "A=1").with("b.env", "B=${A}x");
+    assert_eq!(said(&project, RUN), ["1x /.dockerenv", "100 2000000000", "refused"]);
+}
+
+pub(crate) fn image_saved_on_another_platform_is_found_in_its_index() {
+    let compose = "services: { app: { image: ./image } }\nx-squall: { faults: [] }";
+    let project = project("platform", compose, "say runs")
+        .with("image/manifest.json", r#"[{"Config": "arm.json", "Layers": []}]"#)
+        .with("image/arm.json", r#"{"os": "linux", "architecture": "arm64"}"#);
+    assert_eq!(said(&project, RUN), ["runs"]);
+}

@@ -1,0 +1,109 @@
+//! The state of a run's containers: their mounts, their shared networks, and whether the next boot
+//! of each restarts or recreates it.
+
+use crate::address::Addresses;
+use crate::config::{Config, Program, Shutdown, initial_nodes_of, kind_of};
+use crate::mounts::{self, Resolved};
+use squall::engine::scenario::Roster;
+use squall::engine::subject::PlanError;
+use squall::prelude::NodeId;
+use squall::sorted::VecMap;
+use squall_tracer::ipc::{Container, NetworkGroup, ProcessEvent, Response};
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+pub(crate) struct Containers {
+    mounts: Vec<Resolved>,
+    /// The settings of each existing container, and the fault that ends or has ended its boot.
+    existing: VecMap<NodeId, (Program, Shutdown)>,
+    groups: Vec<Group>,
+    /// The number of times that a port of a group has got a new owner.
+    pub(super) port_changes: u32,
+}
+
+/// A node and its sidecars.
+struct Group {
+    members: Vec<NodeId>,
+    /// The member that has last bound each port. The flag is true for TCP.
+    ports: VecMap<(u16, bool), NodeId>,
+}
+
+impl Containers {
+    pub(super) fn new(config: &Config, roster: &Roster) -> Result<Containers, PlanError> {
+        let mounts = mounts::resolve(config, roster).map_err(|error| PlanError(error.message))?;
+        let mut groups = Vec::new();
+        for main in config.programs.keys() {
+            let sidecars =
+                config.programs.iter().filter(|it| it.1.sidecar_of.as_ref() == Some(main));
+            let mut members: Vec<_> =
+                sidecars.flat_map(|it| initial_nodes_of(it.0, roster)).collect();
+            if !members.is_empty() {
+                members.extend(initial_nodes_of(main, roster).next());
+                groups.push(Group { members, ports: VecMap::new() });
+            }
+        }
+        Ok(Containers { mounts, existing: VecMap::new(), groups, port_changes: 0 })
+    }
+
+    pub(super) fn has_shared_mounts(&self) -> bool {
+        self.mounts.iter().any(|it| it.mount.shared_name.is_some())
+    }
+
+    /// Completes the container of a booting node. New settings recreate it, as they do in Compose.
+    pub(crate) fn boot(
+        &mut self,
+        node: NodeId,
+        program: &Program,
+        roster: &Roster,
+        container: &mut Container,
+    ) {
+        let own = self.mounts.iter().filter(|it| it.kind == kind_of(node, roster));
+        container.mounts = own.map(|it| it.mount.clone()).collect();
+        let previous = self.existing.insert(node, (program.clone(), Shutdown::Crash));
+        let Some(faults) = &program.recreate_on else { return };
+        container.may_restart = true;
+        container.is_restarted =
+            previous.is_some_and(|(old, fault)| old == *program && !faults.contains(&fault));
+    }
+
+    pub(super) fn record_shutdown(&mut self, node: NodeId, fault: Shutdown) {
+        if let Some((_, latest)) = self.existing.get_mut(&node) {
+            *latest = fault;
+        }
+    }
+
+    pub(super) fn remove(&mut self, node: NodeId) {
+        self.existing.remove(&node);
+    }
+
+    /// Returns the addresses of the nodes that can reach the loopback interface of `node`.
+    pub(crate) fn local_peers(&self, node: NodeId, addresses: &Addresses) -> Vec<Ipv4Addr> {
+        let groups = self.groups.iter().filter(|group| group.members.contains(&node));
+        groups.flat_map(|group| &group.members).map(|id| addresses.current(*id)).collect()
+    }
+
+    /// Records the ports that a member of a group has bound.
+    pub(super) fn observe(&mut self, node: NodeId, response: &Response) {
+        let Some(group) = self.groups.iter_mut().find(|it| it.members.contains(&node)) else {
+            return;
+        };
+        for (_, event) in &response.processes {
+            if let ProcessEvent::Bound(bound) = event {
+                let previous = group.ports.insert((bound.address.port(), bound.is_tcp), node);
+                self.port_changes += u32::from(previous != Some(node));
+            }
+        }
+    }
+
+    pub(super) fn network_groups(&self, addresses: &Addresses) -> Vec<NetworkGroup> {
+        let describe = |Group { members, ports }: &Group| {
+            let mut group = NetworkGroup::default();
+            group.members = members.iter().map(|node| addresses.current(*node)).collect();
+            for ((port, is_tcp), node) in ports.iter() {
+                let list = if *is_tcp { &mut group.tcp } else { &mut group.udp };
+                list.push(SocketAddrV4::new(addresses.current(*node), *port));
+            }
+            group
+        };
+        self.groups.iter().map(describe).collect()
+    }
+}

@@ -1,0 +1,33 @@
+//! Lets a node notice what other nodes do in the mounts that it shares with them.
+//!
+//! The kernel connects their locks, Unix sockets, FIFOs and inotify watches, but only the simulator
+//! can wake a node. A node that uses one of these therefore asks to run at regular intervals.
+
+use super::{Node, WaitKey};
+use crate::net::SECOND;
+
+const POLL_INTERVAL: u64 = SECOND / 100;
+
+impl Node {
+    /// Records that a program uses a Unix socket, a FIFO or an inotify watch on `device`.
+    pub(crate) fn poll_if_shared(&mut self, device: u64) {
+        self.polls_shared_mounts |= self.storage.shared_devices().contains(&device);
+    }
+
+    /// Returns the nanoseconds until the next poll, if the node needs one.
+    pub(super) fn next_shared_poll(&self) -> Option<u64> {
+        let may_await_lock = !self.storage.shared_devices().is_empty()
+            && !self.scheduler.waiting_for(WaitKey::Locks).is_empty();
+        (self.polls_shared_mounts || may_await_lock)
+            .then(|| POLL_INTERVAL - self.clock.monotonic % POLL_INTERVAL)
+    }
+
+    /// Retries the waits for which the kernel has no event.
+    pub(super) fn poll_shared_mounts(&mut self) {
+        if self.next_shared_poll().is_some() {
+            for key in [WaitKey::Locks, WaitKey::Fifo, WaitKey::Activity] {
+                self.scheduler.wake(key);
+            }
+        }
+    }
+}

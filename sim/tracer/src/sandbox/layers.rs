@@ -1,0 +1,120 @@
+//! A writable overlay of a tmpfs on a directory of the cache: an image, or a copy of host files.
+
+use super::host::{Host, create_directory};
+use super::mounts;
+use super::tree::Tree;
+use super::user::Owner;
+use crate::error::{During, Error};
+use crate::image::{cache, resolve_below, root_of};
+use crate::ipc::Mount;
+use rustix::fs::XattrFlags;
+use rustix::mount::{UnmountFlags, unmount};
+use std::fs::{self, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+pub(super) struct Layers {
+    /// The tmpfs with the overlay's layers and its mount point.
+    directory: PathBuf,
+    pub(super) tree: Tree,
+    pub(super) device: u64,
+    /// The part of `tree` that nodes see.
+    pub(super) top: PathBuf,
+}
+
+impl Layers {
+    /// Mounts the cache directory `origin`, with room for `size` bytes of changes.
+    pub(super) fn mount(host: &Host, origin: &Path, size: u64) -> Result<Layers, Error> {
+        let directory = host.create_node_directory()?;
+        let root = mount_layers(&directory, host, origin, size)?;
+        let device = root.metadata().during("inspect an overlay")?.dev();
+        let tree = Tree::open(root).during("open an overlay")?;
+        Ok(Layers { directory, tree, device, top: PathBuf::new() })
+    }
+
+    /// Returns the file system of `mount`. That of a shared one is created by its first node.
+    pub(super) fn for_mount(host: &Host, mount: &Mount, size: u64) -> Result<Rc<Layers>, Error> {
+        let mut shared = host.shared_mounts.borrow_mut();
+        if let Some((_, layers)) =
+            shared.iter().find(|it| Some(&it.0) == mount.shared_name.as_ref())
+        {
+            return Ok(layers.clone());
+        }
+        let mut layers = Layers::mount(host, &mount.origin, size)?;
+        let operation = format!("mount {}", mount.target);
+        layers.top = resolve_below(layers.tree.path(), mount.path.as_ref()).during(&operation)?;
+        let (uid, gid) = mount.owner;
+        layers.tree.create_if_missing(&layers.top, true, Owner { uid, gid }).during(&operation)?;
+        let layers = Rc::new(layers);
+        shared.extend(mount.shared_name.clone().map(|name| (name, layers.clone())));
+        Ok(layers)
+    }
+
+    /// Returns the tracer's path of what nodes see.
+    pub(super) fn contents(&self) -> PathBuf {
+        self.tree.path().join(&self.top)
+    }
+
+    /// Returns the path of the files that have been created or changed.
+    pub(super) fn changes(&self) -> PathBuf {
+        self.directory.join("upper").join(&self.top)
+    }
+}
+
+impl Drop for Layers {
+    fn drop(&mut self) {
+        let _ = unmount(&self.directory, UnmountFlags::DETACH);
+        let _ = fs::remove_dir(&self.directory);
+    }
+}
+
+/// Mounts the overlay, and returns its mount point.
+fn mount_layers(directory: &Path, host: &Host, image: &Path, size: u64) -> Result<PathBuf, Error> {
+    let has_all_ids = !host.has_single_id();
+    if has_all_ids {
+        cache::apply_owners(image).during("give the image's files their owners")?;
+    }
+    mounts::tmpfs(directory, size)?;
+    let [lower, upper, work, root] =
+        ["lower", "upper", "work", "root"].map(|it| directory.join(it));
+    [&lower, &upper, &work, &root].into_iter().try_for_each(|path| create_directory(path))?;
+    // Without extended attributes in its upper layer, an overlay cannot replace a directory.
+    rustix::fs::setxattr(directory, "user.test", b"", XattrFlags::empty())
+        .map_err(|error| format!("images need Linux 6.6 or later ({error})"))
+        .during("mount the image")?;
+    // The bind mount keeps the path of the cache out of the mount options.
+    mounts::bind(&root_of(image), &lower)?;
+    mounts::restrict(&lower)?;
+    create_owned_directories(&upper, image, has_all_ids)
+        .during("create the image's directories")?;
+    let [lower, upper, work] = [&lower, &upper, &work].map(|path| path.display());
+    // With `xino`, all files have the same device number.
+    let options = format!("lowerdir={lower},upperdir={upper},workdir={work},userxattr,xino=on");
+    mounts::mount("overlay", &root, mounts::FLAGS, &options)?;
+    Ok(root)
+}
+
+/// Gives the image's directories their owners and modes, by creating them in the upper layer.
+fn create_owned_directories(upper: &Path, image: &Path, has_all_ids: bool) -> io::Result<()> {
+    let directories = cache::read_directories(image)?;
+    for directory in &directories {
+        fs::create_dir_all(upper.join(directory.path()))?;
+    }
+    for directory in &directories {
+        let path = upper.join(directory.path());
+        if has_all_ids {
+            let (uid, gid) = (directory.uid, directory.gid);
+            std::os::unix::fs::chown(&path, Some(uid), Some(gid)).map_err(|error| {
+                let path = directory.path().display();
+                io::Error::new(
+                    ErrorKind::InvalidInput,
+                    format!("/{path} belongs to {uid}:{gid}: {error}"),
+                )
+            })?;
+        }
+        fs::set_permissions(path, Permissions::from_mode(directory.mode))?;
+    }
+    Ok(())
+}
