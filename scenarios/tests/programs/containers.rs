@@ -142,11 +142,21 @@ x-squall: { faults: [{ at: 5s, nodes: app, address: {} }] }";
 
     let local = "
 services:
-  app: { image: alpine, command: ./server serve 80, healthcheck: { test: curl -f 127.0.0.1 } }";
+  app: { image: alpine, command: ./server serve 80, healthcheck: { test: curl -f 127.0.0.1 } }
+x-squall: { faults: [] }";
     let project = project.with("compose.yaml", local);
     project.expect(0, "new --compose compose.yaml");
     assert!(!project.expect(0, "run compose.toml --seed 1").contains("loopback"));
     project.expect(1, "run compose.toml --seed 1 --set config.programs.app.ready.loopback=false");
+}
+
+pub(crate) fn restarted_server_needs_no_so_reuseaddr() {
+    let compose = "
+services: { app: { image: ./image, restart: always, volumes: [./server:/server:ro] } }
+x-squall: { faults: [{ at: 9s, nodes: app, crash: { down: 1s, unsynced: keep } }] }";
+    let script = "/server serve 80 & sleep 1; say $(/server ask 80); sleep 1
+        [ -e /again ] || { : >/again; exit 1; }";
+    assert_eq!(said(&with_server(project("ports", compose, script)), RUN), ["127.0.0.1"; 3]);
 }
 
 pub(crate) fn habits_of_compose_files_and_entrypoints_work() {

@@ -27,7 +27,7 @@ use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{
     CoreSettings, Crash, DumpRequest, ExitStatus, JobId, NodeDump, Packet, Request, Response,
-    Warning,
+    Settings, Warning,
 };
 use squall_tracer::{Error, TracerHandle};
 use std::cell::{Cell, OnceCell, RefCell, RefMut};
@@ -130,9 +130,7 @@ impl Run {
         settings.cores = cores;
         let containers = Containers::new(config, &roster)?;
         settings.has_shared_mounts = containers.has_shared_mounts();
-        let tracer = LeasedTracer::start(&settings, snapshot_memory()?);
-        let mut tracer = tracer.map_err(|error| setup_error(&error))?;
-        let handle = tracer.get().handle().map_err(|error| setup_error(&error))?;
+        let (tracer, handle) = start_tracer(&settings)?;
         let writes_files =
             settings.keep.is_some() || settings.syscall_log.is_some() || settings.cores.is_some();
         let cleanup = writes_files.then(|| {
@@ -436,6 +434,13 @@ impl Run {
             format!("{summary}{separator}{} last printed: {}{details}", names[node], lines[node])
         })
     }
+}
+
+fn start_tracer(settings: &Settings) -> Result<(LeasedTracer, TracerHandle), PlanError> {
+    let tracer = LeasedTracer::start(settings, snapshot_memory()?);
+    let mut tracer = tracer.map_err(|error| setup_error(&error))?;
+    let handle = tracer.get().handle().map_err(|error| setup_error(&error))?;
+    Ok((tracer, handle))
 }
 
 fn create_transcript(

@@ -164,6 +164,11 @@ impl Stack {
         self.name_server.is_reserved = settings.has_name_faults;
     }
 
+    /// Frees the ports of the connections in TIME_WAIT.
+    pub(crate) fn forget_closed_connections(&mut self) {
+        self.time_waits = TimeWaits::default();
+    }
+
     pub(crate) fn set_rules(&mut self, rules: NetworkRules) {
         (self.name_server.hosts, self.name_server.faults) = (rules.hosts, rules.dns);
         self.middlebox.cuts = rules.cuts;

@@ -60,6 +60,10 @@ impl Node {
         let sandbox = self.sandbox.as_ref().ok_or("the node is down").during("start a command")?;
         let spawned = sandbox.spawn(command)?;
         self.sdk_files.add_command(command);
+        if command.is_program && self.may_restart() {
+            // Under Docker, a restart policy also replaces the network namespace.
+            self.network.forget_closed_connections();
+        }
         self.failed.program = command.is_program.then_some(id).or(self.failed.program);
         let outputs = [(Stream::Stdout, spawned.stdout), (Stream::Stderr, spawned.stderr)];
         for (stream, pipe) in &outputs {

@@ -357,8 +357,13 @@ impl Node {
         self.thread_at_site = None;
         self.points = code_points::Point::list(&boot);
         self.script_state = delay_script::ScriptState::new(&boot);
-        if !std::mem::replace(&mut self.has_power, true) || boot.address != self.boot.address {
+        let is_new_machine =
+            !std::mem::replace(&mut self.has_power, true) || boot.address != self.boot.address;
+        if is_new_machine {
             self.boot_id = [self.random.next(), self.random.next()];
+        }
+        // Docker gives each start of a container a new network namespace, whose ports are free.
+        if is_new_machine || self.may_restart() {
             self.network.reboot(boot.address, &shared.settings, self.random.next());
             self.network.set_time(self.clock.monotonic);
         }
