@@ -91,7 +91,7 @@ pub(crate) fn services_are_translated_and_other_keys_are_listed() {
         environment.PRICE = "$5"
         command = ["redis-server", "--protected-mode", "no", "--appendonly", "yes"]
         ready = { command = ["redis-cli", "ping"], timeout = "30s", within = "180s" }
-        aliases = ["shop.cache"]
+        aliases = ["shop.cache", "shop-shop.cache-{index}"]
         restart = "always"
         command = ["python3", "-c", "pass"]
         ready = { completes = true, within = "300s" }
@@ -122,12 +122,13 @@ pub(crate) fn services_are_renamed_only_if_their_names_are_ambiguous() {
     let services = names.map(|name| format!("  {name}: {{ image: redis }}\n")).concat();
     let (_, scenario) = Project::new("names", format!("services:\n{services}")).translate();
     let nodes = "nodes = { db-service = 1, db1 = 1, a-b-service = 1, a-b = 1, all-service = 1, \
-                 service-3scale = 1, s3 = 1, my_app = 1 }\naliases = [\"db\"]";
+                 service-3scale = 1, s3 = 1, my_app = 1 }
+                 aliases = [\"db\", \"names-db-{index}\"]";
     assert_has_lines(&scenario, nodes);
 }
 
 pub(crate) fn files_saved_on_windows_give_the_same_scenario() {
-    let text = "services:\n  a:\n    image: alpine\n    command: echo é\n";
+    let text = "name: a\nservices:\n  a:\n    image: alpine\n    command: echo é\n";
     let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let expected = Project::new("unix", text).translate();
@@ -206,7 +207,7 @@ pub(crate) fn files_are_merged_as_compose_merges_them() {
     assert_has_lines(
         &merged,
         r#"nodes = { db = 1, api = 1, worker = 1, cache = 1, added = 1 }
-        aliases = ["primary", "writer"]
+        aliases = ["primary", "writer", "merged-db-{index}"]
         environment.FROM_FILE = "base"
         environment.OVERRIDDEN = "override"
         mounts."/etc/base" = "./team/conf"

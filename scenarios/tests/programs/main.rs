@@ -3,6 +3,7 @@
 
 mod compose;
 mod containers;
+mod defaults;
 mod diagnostics;
 mod health;
 mod images;
@@ -75,6 +76,14 @@ fn main() -> ExitCode {
         test_templates::background_process_survives_its_command_but_not_a_kill,
         test_templates::failed_command_is_a_violation_and_shrinking_removes_the_others,
         test_templates::mistakes_in_a_harness_are_reported,
+        test_templates::harness_may_start_slowly_and_gets_only_network_faults,
+        defaults::crash_is_a_kill_until_one_key_adds_power_loss,
+        defaults::spared_service_is_the_target_of_no_generated_fault,
+        defaults::run_reports_each_failed_assertion_unless_it_is_allowed,
+        defaults::known_assertion_hides_no_later_one,
+        defaults::resolver_knows_containers_shuffles_replicas_and_lists_unknown_names,
+        defaults::numbered_service_is_shown_under_its_own_name,
+        defaults::certificate_from_the_future_gets_the_start_date,
         diagnostics::strace_log_is_written_only_when_requested,
         diagnostics::repro_names_its_commands_and_changed_files,
         health::silent_cluster_is_vacuous,

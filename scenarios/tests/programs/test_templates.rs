@@ -143,3 +143,14 @@ pub(crate) fn mistakes_in_a_harness_are_reported() {
         assert!(output.contains("parallel_driver_a would never run"), "{output}");
     }
 }
+
+pub(crate) fn harness_may_start_slowly_and_gets_only_network_faults() {
+    let (services, _) = COMPOSE.split_once("\nx-squall").expect("the project has its own faults");
+    let compose = services.replace("command: start", "command: sh -c 'sleep 150; start'");
+    let project = harness("defaults", &[("main/singleton_driver_a", "")]);
+    let run = "run compose.yaml --seed 1 --events --set scenario.duration=90s";
+    let output = project.with("compose.yaml", compose).expect(0, run);
+    let has = |kind| output.contains(&format!("{kind} ends"));
+    assert_eq!(["partition", "lag", "hold", "degrade"].map(has), [true; 4], "{output}");
+    assert_eq!(["crash", "address", "stall"].map(has), [false; 3], "{output}");
+}

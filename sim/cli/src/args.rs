@@ -130,6 +130,16 @@ impl Command {
         self
     }
 
+    pub(crate) fn describes_runs_as_text(&self) -> bool {
+        match self {
+            Command::Run(options) => !options.json,
+            Command::Sweep(options) => !options.json,
+            Command::Shrink(options) => !options.json,
+            Command::Explain(options) => !options.json,
+            _ => false,
+        }
+    }
+
     /// Returns the log filter from `--log` or the environment, if the command records runs.
     pub(crate) fn log_filter(
         &self,

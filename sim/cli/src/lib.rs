@@ -49,6 +49,7 @@ fn try_command(
     let result = match args::parse(args) {
         ParsedArgs::Command(color, command) => {
             console.paint = OutputStyle::new(color, console);
+            host::node_names::begin_command(command.describes_runs_as_text());
             let run = || {
                 let filter = command.log_filter(console.environment)?;
                 log_filter::with_filter(filter, || dispatch(catalogue, &command, console))

@@ -8,6 +8,8 @@ pub mod explain;
 pub mod repro_test;
 mod results;
 pub mod seeds;
+#[doc(hidden)]
+pub mod short_names;
 pub mod shrink;
 mod store;
 pub mod sweep;

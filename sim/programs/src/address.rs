@@ -33,11 +33,12 @@ impl Addresses {
     pub(crate) fn new(config: &Config, roster: &Roster) -> Addresses {
         let mut addresses = Addresses::default();
         for (kind, program) in &config.programs {
-            for node in initial_nodes_of(kind, roster) {
+            for (index, node) in initial_nodes_of(kind, roster).enumerate() {
                 addresses.fixed.extend(program.address.map(|address| (node, address)));
-                let names = program.hostname.iter().chain(&program.aliases);
-                let names = names.filter(|name| *name != kind && **name != roster.name(node));
-                addresses.aliases.extend(names.map(|name| (node, name.clone())));
+                let aliases = program.aliases.iter().map(|alias| expand_alias(alias, index));
+                let names = program.hostname.iter().cloned().chain(aliases);
+                let names = names.filter(|name| name != kind && *name != roster.name(node));
+                addresses.aliases.extend(names.map(|name| (node, name)));
             }
         }
         Addresses {
@@ -90,6 +91,10 @@ impl Addresses {
     }
 }
 
+fn expand_alias(alias: &str, index: usize) -> String {
+    alias.replace("{index}", &(index + 1).to_string())
+}
+
 /// Returns the address that a node or client has at first.
 pub(crate) fn address_of(id: NodeId) -> Ipv4Addr {
     let [high, low] = (id.index() as u16 + 1).to_be_bytes();
@@ -135,7 +140,8 @@ pub(crate) fn hosts_file(roster: &Roster, addresses: &Addresses) -> String {
     for id in roster.participants() {
         hosts += &format!("{} {}\n", addresses.published(id), roster.name(id));
     }
-    for kind in roster.kinds().filter(|kind| *kind != "localhost" && roster.find(kind).is_none()) {
+    let is_listed = |kind: &str| roster.find(kind).is_some_and(|id| roster.name(id) == kind);
+    for kind in roster.kinds().filter(|kind| *kind != "localhost" && !is_listed(kind)) {
         for id in initial_nodes_of(kind, roster) {
             hosts += &format!("{} {kind}\n", addresses.published(id));
         }
@@ -151,15 +157,16 @@ pub(crate) fn validate(config: &Config, roster: &Roster) -> Result<(), InvalidSe
     let addresses = Addresses::new(config, roster);
     for (kind, program) in &config.programs {
         let invalid = |key: &str, message| invalid(&["config", "programs", kind, key], message);
-        let hostname = program.hostname.iter().map(|name| ("hostname", name));
-        for (key, name) in hostname.chain(program.aliases.iter().map(|name| ("aliases", name))) {
+        let hostname = program.hostname.iter().map(|name| ("hostname", name.clone()));
+        let aliases = program.aliases.iter().map(|name| ("aliases", expand_alias(name, 0)));
+        for (key, name) in hostname.chain(aliases) {
             let max_length = if key == "hostname" { 64 } else { 253 };
             let is_valid = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
             if !(1..=max_length).contains(&name.len()) || !name.chars().all(is_valid) {
                 return invalid(key, format!("`{name}` is not a valid host name"));
             }
             let is_other = |id: NodeId| id.is_client() || kind_of(id, roster) != kind;
-            if roster.participants().any(|id| roster.name(id) == *name && is_other(id)) {
+            if roster.participants().any(|id| roster.name(id) == name && is_other(id)) {
                 return invalid(key, format!("`{name}` is already the name of another node"));
             }
         }

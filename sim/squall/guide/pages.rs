@@ -46,6 +46,7 @@ pages! {
         verdicts "verdicts": "when a run of real programs fails, and its table of requests"
         images "images": "container images as nodes"
         compose "compose": "Compose projects and Antithesis test templates"
+        external_services "external-services": "mocks of external APIs, certificates and the date"
         servers "servers": "shipped scenarios for real servers, and how the models compare"
         workloads "workloads": "client programs and the operations that they get"
         linux "linux": "what a program experiences: crashes, disks, TCP and limits"

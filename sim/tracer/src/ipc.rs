@@ -31,6 +31,9 @@ pub struct Settings {
     /// Whether addresses can change or lookups can fail. If so, a node's `/etc/hosts` lists only
     /// the node itself, and the other names come from its name server.
     pub has_name_faults: bool,
+    /// Whether the seed orders the addresses in each answer of the name server.
+    #[doc(hidden)]
+    pub shuffles_addresses: bool,
     /// The directory that receives each node's `/srv` when the tracer exits.
     pub keep: Option<PathBuf>,
     /// The file that receives the syscall log.
@@ -625,6 +628,13 @@ pub enum Warning {
     /// A program synced a file in this directory, which outlasts a boot but is not on the disk.
     #[doc(hidden)]
     SyncOutsideDisk(String),
+    /// A program read a host's certificate, which the simulator compares with its date.
+    #[doc(hidden)]
+    Certificate {
+        path: String,
+        /// The start of the validity period, as the decimal number `YYYYMMDDhhmmss`.
+        not_before: i64,
+    },
 }
 
 /// What a node did during a request.

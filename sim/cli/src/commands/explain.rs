@@ -44,7 +44,7 @@ pub(crate) struct ExplainArgs {
     no_shrink: bool,
     /// Print JSON: one object on one line.
     #[arg(long, help_heading = heading::OUTPUT)]
-    json: bool,
+    pub(crate) json: bool,
 }
 
 pub(crate) fn explain(

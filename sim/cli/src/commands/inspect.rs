@@ -233,7 +233,7 @@ fn find_subject_of_trace<'a>(
 fn find_nodes(roster: &Roster, names: &[String]) -> Result<Vec<NodeId>, CliError> {
     let mut nodes = Vec::new();
     for name in names {
-        let Some(node) = roster.nodes().find(|node| roster.name(*node) == *name) else {
+        let Some(node) = roster.find(name).filter(|node| !node.is_client()) else {
             let known = roster.node_names().join(", ");
             return Err(CliError::Usage(format!("--node {name}: expected one of {known}")));
         };

@@ -57,15 +57,15 @@ pub(crate) fn replay(
         let message = "replay needs a terminal; --headless prints one screen as text";
         return Err(CliError::Usage(message.to_string()));
     }
-    let LoadedRun { recording, args, code, is_shrunk } =
+    let LoadedRun { mut recording, args, code, is_shrunk } =
         load_run(catalogue, &options.source, console)?;
+    recording.shorten_names();
     let mut view = View::new(&recording, &format!("{} replay {args}", console.program));
     if let Some(at) = options.at {
         open_at(&mut view, resolve_event_id(&recording, at)?);
     }
     if options.headless {
-        view.remark = None;
-        view.small = squall_replay::is_small_screen(size);
+        (view.remark, view.small) = (None, squall_replay::is_small_screen(size));
     }
     if let Some((_, origin)) = &code
         && let Some(seeds) = format_changed_seed(&recording.header.plan, origin, is_shrunk)

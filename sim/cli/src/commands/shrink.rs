@@ -37,7 +37,7 @@ pub(crate) struct ShrinkArgs {
     pub(crate) limit: LimitArgs,
     /// Print JSON: one object on one line.
     #[arg(long, help_heading = heading::OUTPUT)]
-    json: bool,
+    pub(crate) json: bool,
 }
 
 const AFTER: &str = "`squall help guide exit-codes` lists the fields of --json.";

@@ -6,14 +6,16 @@
 use crate::host::color::Color;
 use crate::host::exit::{CliError, Exit};
 use crate::host::invocation::program_invocation;
+use crate::host::node_names::shorten;
 use crate::host::signals;
 use crate::output::formatting::WIDTH;
 use squall_check::markup::is_unsafe_char;
+use squall_engine::units::Date;
 use squall_explore::text::{truncate_middle, wrap_words};
 use squall_explore::watchdog::{HangReport, Watchdog, cleanup, print_before_exit};
 use std::borrow::Cow;
 use std::io::{self, ErrorKind, IsTerminal, Read, Write};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 /// The I/O streams, clock, entropy source and environment available to a command.
 pub struct Console<'a> {
@@ -60,7 +62,7 @@ impl Console<'_> {
     /// Writes a line to `out`, replacing control characters so that untrusted text cannot move the
     /// cursor.
     pub(crate) fn print_line(&mut self, text: &str) -> Result<(), CliError> {
-        ignore_broken_pipe(writeln!(self.out, "{}", sanitize(text, self.paint)))
+        ignore_broken_pipe(writeln!(self.out, "{}", sanitize(&shorten(text), self.paint)))
     }
 
     /// Writes a heading to `out` and flushes it.
@@ -82,7 +84,7 @@ impl Console<'_> {
 
     /// Writes a diagnostic line to `err`, ignoring write errors.
     pub(crate) fn eprint_line(&mut self, text: &str) {
-        let _ = writeln!(self.err, "{}", sanitize(text, OutputStyle::default()));
+        let _ = writeln!(self.err, "{}", sanitize(&shorten(text), OutputStyle::default()));
     }
 
     /// Overwrites the progress line. An empty string clears the line.
@@ -322,6 +324,13 @@ pub(crate) fn with_process_console(f: impl FnOnce(&mut Console<'_>) -> u8) -> u8
     // Discard unwritten output: the write error was already reported, or the pipe is closed.
     let _ = out.into_parts();
     exit
+}
+
+/// Returns the host's next date, on which every certificate that exists now has become valid.
+#[expect(clippy::disallowed_methods, reason = "`squall new` writes the date into a scenario")]
+pub(crate) fn tomorrow() -> Date {
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    Date::after(now.as_secs() as i64).unwrap_or_default()
 }
 
 /// Returns a random seed, using the host entropy behind `RandomState`. The seed has only 32 bits,

@@ -4,5 +4,6 @@ pub(crate) mod color;
 pub(crate) mod console;
 pub(crate) mod exit;
 pub(crate) mod invocation;
+pub(crate) mod node_names;
 pub(crate) mod paths;
 pub(crate) mod signals;

@@ -7,6 +7,7 @@ use super::compose::{self, Location, Runtime, is_compose_file};
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
+use crate::host::node_names;
 use crate::output::formatting::shell_quote_path;
 use glob::{MatchOptions, Pattern};
 use squall_engine::scenario::error::closest_match;
@@ -104,6 +105,11 @@ pub(crate) fn select_scenarios<'a>(
     let prepare = |scenario: LoadedScenario| {
         let planner = build_planner(catalogue, scenario.document.clone(), sets);
         let planner = planner.map_err(|error| scenario.locate(error))?;
+        if planner.subject().starts_programs()
+            && let Ok(scenario) = planner.document().scenario()
+        {
+            node_names::register(&scenario.cluster);
+        }
         Ok(SelectedScenario { name: scenario.name, planner })
     };
     found.into_iter().map(prepare).collect()
@@ -148,7 +154,7 @@ pub(crate) fn load_scenarios(
     console: &mut Console<'_>,
 ) -> Result<Vec<LoadedScenario>, CliError> {
     if is_compose_file(argument) {
-        return Ok(vec![load_compose_project(argument, console)?]);
+        return Ok(vec![load_compose_project(catalogue, argument, console)?]);
     }
     if is_file_path(argument) {
         return Ok(vec![LoadedScenario::new(argument, read_scenario_file(argument)?)]);
@@ -164,16 +170,34 @@ pub(crate) fn load_scenarios(
 }
 
 /// Translates a Compose project, and warns about what the scenario does differently.
-fn load_compose_project(path: &str, console: &mut Console<'_>) -> Result<LoadedScenario, CliError> {
-    let project = compose::translate(Path::new(path), Runtime::Images, console.environment)?;
+fn load_compose_project(
+    catalogue: &Catalogue,
+    path: &str,
+    console: &mut Console<'_>,
+) -> Result<LoadedScenario, CliError> {
+    let translate = |runtime| compose::translate(Path::new(path), runtime, console.environment);
+    let mut project = translate(Runtime::Images)?;
+    let mut document = Document::parse(path, &project.text)?;
+    if has_test_templates(catalogue, &document) {
+        project = translate(Runtime::Harness)?;
+        document = Document::parse(path, &project.text)?;
+    }
     for (at, key) in &project.remarks.untranslated {
         console.eprint_line(&format!("warning: {at}: not simulated: {key}"));
     }
     for (at, note) in &project.remarks.notes {
         console.eprint_line(&format!("warning: {at}: {note}"));
     }
-    let document = Document::parse(path, &project.text)?;
     Ok(LoadedScenario { name: path.to_string(), document, origins: project.origins })
+}
+
+/// Looks into the images and mounts of a project. Its errors are reported when it is planned.
+fn has_test_templates(catalogue: &Catalogue, document: &Document) -> bool {
+    // The adjustments in `x-squall` may be valid only for the faults of a harness.
+    let mut document = document.clone();
+    let subject = document.set("chaos={}").and_then(|()| find_subject(catalogue, &document));
+    let typed = subject.and_then(|subject| subject.typed(&document));
+    typed.is_ok_and(|(_, config)| config.get("test_commands").is_some())
 }
 
 pub(crate) fn parse_catalogue_scenario(name: &str, text: &str) -> Result<Document, CliError> {

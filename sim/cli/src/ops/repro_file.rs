@@ -34,6 +34,9 @@ pub(crate) fn read<'a>(
         return Err(file_error(ReproError::at_key("plan.scenario.protocol", &text, message)));
     };
     repro.check(subject, path, &text)?;
+    if subject.starts_programs() {
+        crate::host::node_names::register(&repro.plan.cluster);
+    }
     Ok((subject, repro))
 }
 

@@ -74,8 +74,9 @@ impl<'a> ReplayRunner<'a> {
         let ModifiedPlan { plan, what: description } = changed;
         self.subject.check("what if", &plan).map_err(|error| error.to_string())?;
         let added = plan.faults.last().map(|fault| fault.name.clone());
-        let recording = record_run(self.subject, plan, self.handler_timeout, self.clock)
+        let mut recording = record_run(self.subject, plan, self.handler_timeout, self.clock)
             .map_err(CliError::into_message)?;
+        recording.shorten_names();
         let injections = &recording.outcome.strikes;
         let skipped = injections.iter().find(|injection| Some(&injection.fault) == added.as_ref());
         if let Some(reason) = skipped.and_then(|injection| injection.skipped.as_ref()) {

@@ -1,6 +1,7 @@
 //! The event log of `--events` and `--logs`, which prints events and log records as a run proceeds.
 
 use crate::host::console::{OutputStyle, sanitize};
+use crate::host::node_names::shorten;
 use crate::output::program_logs::OUTPUT_TARGET;
 use serde_json::{Value, json};
 use squall_engine::event::Event;
@@ -60,7 +61,7 @@ impl EventLog<'_> {
         let text = truncate_middle(&text, self.paint.max_width().saturating_sub(used_width));
         let cause = if cause.is_empty() { cause } else { self.paint.dim(&cause) };
         let line = format!("{prefix}{text}{cause}");
-        writeln!(self.out, "{}", sanitize(line.trim_end(), self.paint))?;
+        writeln!(self.out, "{}", sanitize(&shorten(line.trim_end()), self.paint))?;
         self.write_logs(event, state)
     }
 
@@ -77,7 +78,7 @@ impl EventLog<'_> {
                 let (time, name) = (record.time, state.name(record.node));
                 let is_output = record.target == OUTPUT_TARGET;
                 let text = if is_output { record.message } else { record.to_string() };
-                format!("{id:>8} {time:>12}  {name:<12}  {text}")
+                format!("{id:>8} {time:>12}  {:<12}  {text}", shorten(&name))
             };
             writeln!(self.out, "{}", sanitize(&line, OutputStyle::default()))?;
         }

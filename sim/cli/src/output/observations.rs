@@ -49,7 +49,37 @@ pub(crate) fn format_observations(
     lines.extend(format_availability(&totals.rows.requests, paint));
     lines.extend(format_most_frequent("ended", ended.collect(), paint));
     lines.extend(format_most_frequent("repeated", repeated.collect(), paint));
+    lines.extend(format_unresolved_names(totals, paint));
+    lines.extend(format_failures(totals, paint));
     lines
+}
+
+fn format_unresolved_names(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> {
+    let names = &totals.rows.unresolved_names;
+    if names.is_empty() {
+        return Vec::new();
+    }
+    let shown = names.iter().take(MAX_ROUTES);
+    let lines = shown.map(|it| format!("{} × {}: {}", format_number(it.count), it.node, it.name));
+    let mut lines =
+        format_lines("unresolved", lines.collect(), names.len().saturating_sub(MAX_ROUTES), paint);
+    let advice = "to mock an external host, see `squall help guide external-services`";
+    lines.extend(format_lines("", vec![advice.to_string()], 0, paint));
+    lines
+}
+
+/// Lists the failed assertions and what followed them, unless the verdict already says it all.
+fn format_failures(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> {
+    const MAX_FAILURES: usize = 50;
+    let failures = &totals.rows.failures;
+    if matches!(failures.as_slice(), [only] if !only.is_allowed) {
+        return Vec::new();
+    }
+    let lines = failures.iter().take(MAX_FAILURES).map(|it| {
+        let label = if it.is_allowed { "allowed" } else { &it.property };
+        format!("{} × {label}: {}", format_number(it.runs), it.sentence)
+    });
+    format_lines("failures", lines.collect(), failures.len().saturating_sub(MAX_FAILURES), paint)
 }
 
 fn format_requests(
@@ -190,6 +220,12 @@ pub(crate) fn with_observations(mut object: Value, totals: &ObservationTotals) -
     object["requests"] = totals.rows.requests.iter().map(route_to_json).collect();
     object["ended_processes"] = totals.rows.ended_processes.iter().map(process).collect();
     object["repeated_lines"] = totals.rows.repeated_lines.iter().map(line).collect();
+    if !totals.rows.unresolved_names.is_empty() {
+        object["unresolved_names"] = json!(totals.rows.unresolved_names);
+    }
+    if !totals.rows.failures.is_empty() {
+        object["observed_failures"] = json!(totals.rows.failures);
+    }
     if totals.is_truncated {
         object["rows_truncated"] = true.into();
     }

@@ -216,6 +216,9 @@ warning_codes! {
     StoppedLoop = "stopped-loop", RetiredNote;
     /// No longer reported: responses could not be matched with requests.
     UnmatchedRequests = "unmatched-requests", RetiredNote;
+    /// A real program read a certificate that is not yet valid on the run's date. Set
+    /// `clocks.start`.
+    FutureCertificate = "future-certificate", Warning;
 }
 
 impl Waiver {

@@ -49,7 +49,8 @@ pub use stats::{
     Stats, Tally, TimeSeries, Totals,
 };
 pub use stats::{
-    EndedProcess, ErrorCounts, Observations, Outage, RepeatedLine, RouteAvailability, RouteStats,
+    EndedProcess, ErrorCounts, Observations, ObservedFailure, Outage, RepeatedLine,
+    RouteAvailability, RouteStats, UnresolvedName,
 };
 
 #[doc(hidden)]

@@ -5,6 +5,7 @@ use crate::results::verdict::RunVerdict;
 use squall_engine::ids::{EventId, Time};
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
+use squall_engine::scenario::protocol_info::ASSERTIONS;
 use squall_engine::sim::{Stats, Violation};
 use squall_engine::subject::Report;
 
@@ -30,6 +31,21 @@ impl FinishedRun {
     pub fn denied_warning(&self) -> Option<&str> {
         let mut codes = self.report.outcome.oversights.iter().map(|it| it.reason.as_str());
         codes.find(|code| self.plan.checks.denies(code))
+    }
+
+    /// If another failure followed the failed assertion that is this run's violation, returns the
+    /// plan that allows the assertion, and so reports the next failure.
+    pub(crate) fn plan_for_next_failure(&self) -> Option<Plan> {
+        let violation = self.report.outcome.violation()?;
+        if violation.property != ASSERTIONS.name || self.judgement == RunVerdict::AsExpected {
+            return None;
+        }
+        let mut failures = self.report.outcome.stats.observations().failures;
+        failures.retain(|failure| !failure.is_allowed);
+        let [first, _, ..] = failures.as_slice() else { return None };
+        let mut plan = self.plan.clone();
+        plan.checks.allow_assertion(&first.cause);
+        Some(plan)
     }
 
     /// Creates a placeholder for a run whose ending is known but whose report is unavailable.

@@ -100,6 +100,24 @@ impl ObservationTotals {
                 sum.last_at = sum.last_at.max(row.last_at);
             },
         );
+        self.is_truncated |= merge_rows(
+            &mut own.unresolved_names,
+            &more.unresolved_names,
+            |a, b| (&a.node, &a.name).cmp(&(&b.node, &b.name)),
+            |sum, row| sum.count = sum.count.saturating_add(row.count),
+        );
+        self.is_truncated |= merge_rows(
+            &mut own.failures,
+            &more.failures,
+            |a, b| (&a.property, &a.cause).cmp(&(&b.property, &b.cause)),
+            |sum, row| {
+                sum.runs = sum.runs.saturating_add(row.runs);
+                sum.is_allowed &= row.is_allowed;
+                if row.sentence < sum.sentence {
+                    sum.sentence.clone_from(&row.sentence);
+                }
+            },
+        );
     }
 }
 

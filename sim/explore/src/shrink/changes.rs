@@ -58,6 +58,7 @@ fn settings_as_json(plan: &Plan) -> Value {
     if let Some(table) = config.as_object_mut() {
         table.remove(ORIGINAL_DURATION_KEY);
         table.remove(TEST_COMMANDS_KEY);
+        table.remove(squall_engine::sim::ObservedFailure::CONTINUE_KEY);
     }
     json!({
         "budget": plan.budget,

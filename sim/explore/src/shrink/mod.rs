@@ -162,6 +162,7 @@ pub(crate) fn shrink_with_trigger_counts(
     run: &mut Run<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<ShrinkOutcome, ShrinkError> {
+    let plan = &settings::stop_at_first_failure(plan);
     panics::with_context(plan, || {
         let cache = PrefixCache::default();
         let scope = cache.enter();

@@ -7,6 +7,7 @@
 use super::Shrinker;
 use serde_json::Value;
 use squall_engine::plan::Plan;
+use squall_engine::sim::ObservedFailure;
 use squall_engine::violation_class::depends_on_load;
 
 impl Shrinker<'_, '_> {
@@ -33,7 +34,7 @@ impl Shrinker<'_, '_> {
     pub(super) fn restore_default_settings(&mut self) {
         self.current_pass = "configuration";
         let resets: [fn(&mut Plan); 2] =
-            [|plan| plan.clocks = Default::default(), |plan| plan.cluster.spares = 0];
+            [|plan| plan.clocks = plan.clocks.synchronized(), |plan| plan.cluster.spares = 0];
         for reset in resets {
             let mut candidate = self.best.clone();
             reset(&mut candidate);
@@ -72,6 +73,11 @@ impl Shrinker<'_, '_> {
             }
         }
     }
+}
+
+/// Makes a run of real programs end at its first failed assertion, the one that is shrunk.
+pub(super) fn stop_at_first_failure(plan: &Plan) -> Plan {
+    with_config_value(plan, ObservedFailure::CONTINUE_KEY, None)
 }
 
 fn with_config_value(plan: &Plan, key: &str, value: Option<Value>) -> Plan {

@@ -20,6 +20,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+/// Limits the reruns of one plan, in case a program builds the ids of its assertions from data.
+const LATER_FAILURES_MAX: usize = 32;
+
 /// The configuration of a sweep.
 pub struct Sweep<'a> {
     /// The scenarios or grid cells to run.
@@ -269,12 +272,44 @@ impl SharedState<'_> {
         lock(&worker.tallies)[task.lane].add(&finished);
         self.host.ended(task, &finished);
         if let Some(finding) = Finding::from_run(&variant.called, &finished) {
-            self.record_finding(variant, finding, &finished.plan)?;
+            self.record_finding(variant, finding, &finished.plan, &self.sweep.sets)?;
         }
+        self.record_later_failures(worker, task, &finished, watchdog)?;
         if strategy.generation().is_some() {
             lock(&worker.feedback).push(strategy.lesson(task, &finished, states));
         }
         self.done.fetch_add(1, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Reruns a plan for each failure after its first, so that a known one hides no other.
+    fn record_later_failures(
+        &self,
+        worker: &WorkerState,
+        task: Task,
+        first: &FinishedRun,
+        watchdog: &mut Watchdog,
+    ) -> Result<(), SweepError> {
+        let variant = &self.sweep.lanes[task.lane];
+        let mut next = first.plan_for_next_failure();
+        for _ in 0..LATER_FAILURES_MAX {
+            let Some(plan) = next else { break };
+            let allowed = serde_json::json!(plan.checks.allowed_assertions());
+            let mut sets = self.sweep.sets.clone();
+            sets.push(format!("checks.allow_assertions={allowed}"));
+            let rerun = match self.host.run(variant.planner.subject(), plan, None, watchdog) {
+                Ok(rerun) => rerun,
+                // The error may follow from a failure that the sweep reports anyway.
+                Err(_) if lock(&self.findings).new_failure_count() > 0 => break,
+                Err(error) => return Err(SweepError::Words(error.to_string())),
+            };
+            lock(&worker.tallies)[task.lane].add(&rerun);
+            self.done.fetch_add(1, Ordering::Relaxed);
+            if let Some(finding) = Finding::from_run(&variant.called, &rerun) {
+                self.record_finding(variant, finding, &rerun.plan, &sets)?;
+            }
+            next = rerun.plan_for_next_failure();
+        }
         Ok(())
     }
 
@@ -285,12 +320,13 @@ impl SharedState<'_> {
         variant: &Variant<'_>,
         finding: Finding,
         plan: &Plan,
+        sets: &[String],
     ) -> Result<(), SweepError> {
         let mut findings = lock(&self.findings);
         let (seed, signature) = (finding.seed, finding.signature.clone());
         let message = finding.sentence.clone();
         let repro = || {
-            let origin = variant.origin(seed, &self.sweep.sets);
+            let origin = variant.origin(seed, sets);
             Repro::from_violation(plan.clone(), origin, &signature, &message)
         };
         if let Some((group, repro)) = findings.add(finding, repro) {

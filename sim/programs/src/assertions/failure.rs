@@ -59,7 +59,7 @@ pub(crate) fn is_property(status: &PropertyStatus, name: &str) -> bool {
     status.form == PropertyKind::Always && status.name == name
 }
 
-pub(super) fn warning(reason: &str, sentence: String) -> ProtocolWarning {
+pub(crate) fn warning(reason: &str, sentence: String) -> ProtocolWarning {
     let (reason, event) = (reason.to_string(), EventId::BEGINNING);
     ProtocolWarning { reason, sentence, event, at: Time::ZERO, times: 1 }
 }

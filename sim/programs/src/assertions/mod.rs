@@ -1,14 +1,16 @@
 //! Evaluates the assertions that programs report through the Antithesis SDKs. This module provides
 //! the property `assertions`, per-assertion coverage and the `setup_complete` signal.
 
+mod failed;
 mod failure;
 mod json;
 mod reader;
 mod record;
 
-pub(crate) use failure::{FirstFailure, is_property};
+pub(crate) use failure::{FirstFailure, is_property, warning};
 
 use crate::log_patterns::LogPatterns;
+use failed::FailedAssertions;
 use reader::Reader;
 use record::{Assertion, Record};
 use squall::engine::plan::Plan;
@@ -36,7 +38,9 @@ pub(crate) fn properties<P: Protocol>(
 ) -> Properties<P> {
     let observed = assertions.clone();
     let properties = Properties::<P>::none()
-        .always(ASSERTIONS.name, ASSERTIONS.about, move |_, _| assertions.failure.check())
+        .always(ASSERTIONS.name, ASSERTIONS.about, move |world, _| {
+            assertions.failed.check(world.event(), world.time())
+        })
         .observe(move |world, _| observed.coverage.borrow_mut().assign_event(world.event()));
     log_patterns.add_property(properties)
 }
@@ -46,7 +50,7 @@ pub(crate) fn properties<P: Protocol>(
 pub(crate) struct Assertions {
     nodes: RefCell<VecMap<NodeId, NodeReports>>,
     coverage: RefCell<Coverage>,
-    failure: FirstFailure,
+    pub(crate) failed: FailedAssertions,
 }
 
 #[derive(Default)]
@@ -151,7 +155,7 @@ impl NodeReports {
         {
             if let Some(problem) = problem {
                 let sentence = format!("{name} {problem}");
-                warnings.push(failure::warning(rule.name(), sentence));
+                warnings.push(warning(rule.name(), sentence));
             }
         }
         warnings
@@ -176,6 +180,11 @@ impl Coverage {
 }
 
 impl Assertions {
+    pub(crate) fn new(plan: &Plan, continues: bool) -> Assertions {
+        let failed = FailedAssertions::new(plan.checks.allowed_assertions(), continues);
+        Assertions { failed, ..Assertions::default() }
+    }
+
     /// Removes the Antithesis SDK output from a tracer response, and evaluates its records.
     ///
     /// # Errors
@@ -221,7 +230,7 @@ impl Assertions {
         node.has_catalog |= !assertion.hit;
         if let Some(reason) = assertion.violation() {
             let failure = PropertyFailure::new(reason, assertion.describe_violation(name));
-            self.failure.record(&assertion.id, failure);
+            self.failed.record(&assertion.id, failure);
             node.violated.insert(assertion.id.clone());
         }
         let mut coverage = self.coverage.borrow_mut();
@@ -258,10 +267,8 @@ impl Assertions {
         }
     }
 
-    /// Adds the assertion results to `outcome`: the cause of a violation, per-assertion coverage
-    /// and warnings.
+    /// Adds per-assertion coverage and warnings to `outcome`.
     pub(crate) fn update_outcome(&self, plan: &Plan, outcome: &mut Outcome) {
-        self.failure.update_outcome(ASSERTIONS.name, outcome);
         let nodes = self.nodes.borrow();
         if !nodes.values().any(|node| node.has_hits || node.has_catalog) {
             omit_property(plan, outcome);
@@ -281,7 +288,7 @@ impl Assertions {
                 "{name} reports assertions but no catalogue, so one that is never reached goes \
                  unnoticed unless `checks.sometimes` lists it"
             );
-            outcome.oversights.push(failure::warning("no-assertion-catalog", sentence));
+            outcome.oversights.push(warning("no-assertion-catalog", sentence));
         }
     }
 

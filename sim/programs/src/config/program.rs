@@ -104,7 +104,7 @@ pub(crate) struct Program {
     /// The host name that the program sees, and that resolves to it. Default: the node's name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) hostname: Option<String>,
-    /// Other names that resolve to the nodes of this kind.
+    /// Other names that resolve to the nodes of this kind. `{index}` gives each node its own.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) aliases: Vec<String>,
     /// A fixed IPv4 address for the only node of this kind.

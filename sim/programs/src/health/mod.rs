@@ -156,7 +156,12 @@ pub(crate) fn update_outcome(
     let ended_processes = run.health().exits.list(roster);
     let repeated_lines = run.health().repeats.list(roster);
     outcome.stats.set_client_errors(&run.health().client_errors);
-    outcome.stats.set_observations(&Observations { requests, ended_processes, repeated_lines });
+    outcome.stats.set_observations(&Observations {
+        requests,
+        ended_processes,
+        repeated_lines,
+        ..Observations::default()
+    });
     // An exception in the epilogue is reported with the exit that it causes.
     let panics = run.health().panics.warnings(roster);
     let mut warnings = Vec::new();

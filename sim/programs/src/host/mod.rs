@@ -19,6 +19,7 @@ mod protocol;
 mod run;
 mod settings;
 mod tracers;
+mod unmet_needs;
 
 pub(crate) use epilogue::Epilogue;
 pub(crate) use machine::Machine;

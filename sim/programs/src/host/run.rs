@@ -6,6 +6,7 @@ use super::frames::innermost_function;
 use super::interleaving::Interleaving;
 use super::settings::{TracerOptions, has_disk_faults, tracer_settings};
 use super::tracers::{LeasedTracer, snapshot_memory};
+use super::unmet_needs::UnmetNeeds;
 use super::{ClusterProgress, Machine};
 use crate::address::Addresses;
 use crate::assertions::Assertions;
@@ -20,6 +21,7 @@ use crate::transcript::Transcript;
 use squall::cleanup;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
+use squall::engine::scenario::budget::CHAOS_PREFIX;
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::{CrashLosses, ProtocolWarning};
 use squall::engine::subject::PlanError;
@@ -53,6 +55,9 @@ pub(crate) struct Run {
     /// Maps the properties `drivers` and `final-checks` to the first command that violated each.
     pub(crate) failed_commands: RefCell<VecMap<&'static str, String>>,
     pub(crate) assertions: Rc<Assertions>,
+    pub(crate) unmet_needs: RefCell<UnmetNeeds>,
+    /// Whether the plan has a generated fault.
+    pub(crate) has_chaos: bool,
     pub(crate) log_patterns: Rc<LogPatterns>,
     pub(crate) has_prelude: bool,
     /// Whether each change to a file is a step of its node, before which a fault can begin.
@@ -119,12 +124,9 @@ impl Run {
         let roster = Roster::new(&plan.cluster, &[]);
         check_commands_installed(config, &roster)?;
         let transcript = create_transcript(config, &roster, stdout)?;
-        let mut settings = tracer_settings(plan, config, &roster);
-        let TracerOptions { syscall_log, has_change_steps, has_name_server, original_duration } =
-            options;
+        let mut settings = tracer_settings(plan, config, &roster, &options);
+        let TracerOptions { has_change_steps, original_duration, .. } = options;
         let duration = plan.scenario.duration.max(original_duration.unwrap_or_default());
-        settings.syscall_log = syscall_log;
-        settings.has_name_faults |= has_name_server;
         let is_inspected = cores.as_ref().is_some_and(|cores| cores.includes_failed_exits);
         settings.disk.can_lose_power |= has_change_steps || is_inspected;
         settings.cores = cores;
@@ -147,7 +149,9 @@ impl Run {
             containers: RefCell::new(containers),
             failure_cause: RefCell::default(),
             failed_commands: RefCell::default(),
-            assertions: Rc::default(),
+            assertions: Rc::new(Assertions::new(plan, options.continues_after_assertions)),
+            unmet_needs: RefCell::default(),
+            has_chaos: plan.faults.iter().any(|fault| fault.name.starts_with(CHAOS_PREFIX)),
             log_patterns: Rc::default(),
             has_change_steps,
             has_prelude: config.start != Start::Boot,
@@ -277,6 +281,7 @@ impl Run {
         if let Err(error) = self.assertions.take_records(request, &self.roster, &mut response) {
             self.abort(&error);
         }
+        self.unmet_needs.borrow_mut().observe(request, &response);
         self.log_patterns.read_output(node, &response.output);
         self.health().observe(self, node, request, &mut response);
         self.interleaving().observe(node, &mut response, &self.roster);
@@ -345,7 +350,8 @@ impl Run {
     /// Ends the run with an error instead of a verdict.
     pub(crate) fn abort(&self, message: &str) {
         let loopback = self.health().network.describe_loopback(&self.roster);
-        let hint = loopback.map(|problem| format!("; {problem}")).unwrap_or_default();
+        let problems = loopback.into_iter().chain(self.unmet_needs.borrow().hints(&self.roster));
+        let hint: String = problems.flat_map(|problem| ["; ".to_string(), problem]).collect();
         self.error.get_or_init(|| PlanError(format!("{}: {message}{hint}", self.label)));
     }
 

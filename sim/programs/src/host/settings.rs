@@ -17,17 +17,26 @@ pub(crate) struct TracerOptions {
     pub(crate) has_change_steps: bool,
     /// Whether names come from the name server, even if no fault of the plan needs that.
     pub(crate) has_name_server: bool,
+    pub(crate) shuffles_addresses: bool,
+    pub(crate) continues_after_assertions: bool,
     /// The duration of the run before it was shrunk.
     pub(crate) original_duration: Option<Span>,
 }
 
-pub(super) fn tracer_settings(plan: &Plan, config: &Config, roster: &Roster) -> Settings {
+pub(super) fn tracer_settings(
+    plan: &Plan,
+    config: &Config,
+    roster: &Roster,
+    options: &TracerOptions,
+) -> Settings {
     let stream = &plan.network.stream;
     let mut settings = Settings::default();
     settings.hosts = hosts_file(roster, &Addresses::new(config, roster));
     let kinds: Vec<KindSpec> = plan.faults.iter().map(|fault| fault.spec().kind).collect();
-    settings.has_name_faults =
-        kinds.iter().any(|kind| matches!(kind, KindSpec::Address(_) | KindSpec::Dns(_)));
+    settings.syscall_log.clone_from(&options.syscall_log);
+    settings.shuffles_addresses = options.shuffles_addresses;
+    settings.has_name_faults = options.has_name_server
+        || kinds.iter().any(|kind| matches!(kind, KindSpec::Address(_) | KindSpec::Dns(_)));
     settings.tcp.idle_timeout = plan.network.idle_timeout().map(Span::as_nanos);
     settings.keep = config.keep.as_ref().map(PathBuf::from);
     settings.shuffle_threads = config.threads == Threads::Shuffled;

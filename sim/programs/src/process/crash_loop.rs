@@ -6,7 +6,7 @@ use squall::prelude::Span;
 
 /// How long a program must stay ready for its start to count as successful. Docker's restart
 /// policies use the same time.
-const STABLE_AFTER: Span = Span::secs(10);
+pub(super) const STABLE_AFTER: Span = Span::secs(10);
 /// A program that exits with 0 after being ready for this long has been recycled on purpose.
 const RECYCLED_AFTER: Span = Span::secs(1);
 

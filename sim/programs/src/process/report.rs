@@ -1,5 +1,6 @@
 //! Reports what a node's commands print and how they end, as log records, notes and violations.
 
+use super::crash_loop::STABLE_AFTER;
 use super::job::{OutputLine, describe_exit};
 use super::server::Exit;
 use super::supervisor::{Event, RESTART_DELAY};
@@ -229,6 +230,14 @@ impl Process {
         let refused = self.run.refused_syscalls(self.id);
         if !refused.is_empty() {
             message += &format!("; squall refused its use of {}", refused.join(", "));
+        }
+        let is_starting = matches!(reason, "not-ready" | "crash-loop")
+            || squall::current().is_some_and(|now| now.time < self.booted_at + STABLE_AFTER);
+        if self.restarts > 0 && self.run.has_chaos && is_starting {
+            message += &format!(
+                "; if `{0}` is not meant to survive a restart, set `budget.spare = [\"{0}\"]`",
+                self.kind
+            );
         }
         self.state = State::Failed { reason, message };
         self.supervisor.halt(&self.run);

@@ -38,7 +38,6 @@ pub(super) fn judge(
         }
         suspect.dismiss(outcome);
     }
-    plan.checks.remove_allowed(&mut outcome.oversights);
     Ok(())
 }
 

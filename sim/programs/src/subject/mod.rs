@@ -6,12 +6,13 @@ mod inspect;
 mod plan_config;
 mod unused_properties;
 
+use crate::assertions::Assertions;
 use crate::config::Config;
 use crate::host::{ProgramHost, ProgramProtocol, Run, coverage, dumps, prelude};
 use crate::validate::InvalidSetting;
 use crate::{doctor, health, image, needs, test_templates, validate_commands};
 use checksums::Checksums;
-use plan_config::{CHECKSUMS_KEY, NAME_SERVER_KEY, SplitPlan, TEST_COMMANDS_KEY, declared_needs};
+use plan_config::{CHECKSUMS_KEY, SplitPlan, TEST_COMMANDS_KEY, declared_needs};
 use serde_json::Value;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::inspection::{Inspection, InspectionRequest};
@@ -120,12 +121,16 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             return subject.run_with(plan, options);
         }
         let tracker = options.tracker.clone();
-        let (mut output, findings) = self.run_once(plan, options, Purpose::Verdict)?;
-        control::judge(plan, findings, &mut output.report.outcome, &|control| {
+        let (mut output, findings, assertions) = self.run_once(plan, options, Purpose::Verdict)?;
+        let outcome = &mut output.report.outcome;
+        let judged = control::judge(plan, findings, outcome, &|control| {
             let mut options = RunOptions::default();
             options.tracker.clone_from(&tracker);
             Ok(self.run_once(control, options, Purpose::Control)?.1.passed)
-        })?;
+        });
+        judged.or_else(|error| assertions.failed.absorb_error(error, outcome))?;
+        assertions.failed.conclude(outcome);
+        plan.checks.remove_allowed(&mut outcome.oversights);
         Ok(output)
     }
 
@@ -221,7 +226,7 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
         plan: &Plan,
         options: RunOptions<'_>,
         purpose: Purpose,
-    ) -> Result<(RunOutput, health::Findings), PlanError> {
+    ) -> Result<(RunOutput, health::Findings, Rc<Assertions>), PlanError> {
         let StartedRun { plan, config, programs, run } =
             start_run::<P>(plan, &options.output_paths, purpose, options.tracker.as_ref())?;
         let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
@@ -235,7 +240,8 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
             run.check_commands_finished();
         }
         if let Some(error) = run.error() {
-            return Err(error);
+            run.assertions.failed.absorb_error(error, outcome)?;
+            return Ok((output, health::Findings::default(), run.assertions.clone()));
         }
         run.assertions.update_outcome(&plan, outcome);
         health::check_remaining_panics(&run);
@@ -258,15 +264,16 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
         outcome.reproducible = run.is_repeatable();
         let findings = health::update_outcome(&run, &plan, &programs, tracker.as_deref(), outcome);
         if let Some(error) = run.error() {
-            return Err(error);
+            run.assertions.failed.absorb_error(error, outcome)?;
+            return Ok((output, health::Findings::default(), run.assertions.clone()));
         }
+        run.unmet_needs.borrow().update_outcome(&run.roster, outcome);
         outcome.oversights.extend(run.warnings());
         outcome.oversights.extend(retry_warning(outcome));
         outcome.oversights.extend(run.interleaving().warnings(outcome.ending == Ending::Passed));
-        plan.checks.remove_allowed(&mut outcome.oversights);
         output.thread_delays = std::mem::take(&mut run.interleaving().delays);
         output.core_notes = dumps::report_crash(&run, outcome);
-        Ok((output, findings))
+        Ok((output, findings, run.assertions.clone()))
     }
 }
 
@@ -440,9 +447,7 @@ fn resolve_host_files<P: ProgramProtocol>(
     plan_config::prepare_containers(&mut base, &initial, scenario, &mut checksums)?;
     debug_assert!(base.get(CHECKSUMS_KEY).is_none(), "`[config]` has a key that plans reserve");
     base[CHECKSUMS_KEY] = Value::from_iter(checksums);
-    if crate::validate::find_name_fault(scenario).is_some() {
-        base[NAME_SERVER_KEY] = true.into();
-    }
+    plan_config::add_defaults(&mut base, scenario, &P::programs(config));
     Ok(base)
 }
 

@@ -7,21 +7,23 @@ use crate::executable::{resolve_command, resolve_path};
 use crate::host::{ProgramProtocol, TracerOptions, may_have_disk_faults};
 use crate::needs::{self, Needs};
 use crate::test_templates::TestCommand;
-use crate::validate::InvalidSetting;
+use crate::validate::{InvalidSetting, find_name_fault};
 use crate::{copy, mounts};
 use serde::Deserialize;
 use serde_json::Value;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::{Roster, Scenario};
+use squall::engine::sim::ObservedFailure;
 use squall::engine::subject::{DelayScript, PlanError};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
 pub(super) const CHECKSUMS_KEY: &str = "checksums";
-/// Set if the scenario has faults of addresses or names, so that all of its plans resolve names
-/// alike, also when they are pinned or shrunk.
-pub(super) const NAME_SERVER_KEY: &str = "name_server";
+/// Set if the scenario has images, or faults of addresses or names, so that all of its plans
+/// resolve names alike, also when they are pinned or shrunk.
+const NAME_SERVER_KEY: &str = "name_server";
+const SHUFFLE_KEY: &str = "shuffles_addresses";
 /// The commands of all test templates, which the shrinker edits.
 pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
 pub(super) const STRACE_KEY: &str = "strace";
@@ -55,6 +57,8 @@ impl SplitPlan {
             syscall_log: take_key(&mut plan.config, STRACE_KEY)?,
             has_change_steps: take_key(&mut plan.config, CHANGE_STEPS_KEY)?,
             has_name_server: take_key(&mut plan.config, NAME_SERVER_KEY)?,
+            shuffles_addresses: take_key(&mut plan.config, SHUFFLE_KEY)?,
+            continues_after_assertions: take_key(&mut plan.config, ObservedFailure::CONTINUE_KEY)?,
             original_duration: take_key(&mut plan.config, ORIGINAL_DURATION_KEY)?,
         };
         let delay_script = take_key(&mut plan.config, DelayScript::KEY)?;
@@ -69,6 +73,15 @@ impl SplitPlan {
         }
         Ok(SplitPlan { plan, checksums, has_durable_start, tracing, delay_script, test_commands })
     }
+}
+
+/// Adds the keys of a new plan. A stored plan without them keeps its earlier behaviour.
+pub(super) fn add_defaults(table: &mut Value, scenario: &Scenario, config: &Config) {
+    if find_name_fault(scenario).is_some() || config.programs.values().any(Program::has_image) {
+        table[NAME_SERVER_KEY] = true.into();
+    }
+    table[SHUFFLE_KEY] = true.into();
+    table[ObservedFailure::CONTINUE_KEY] = true.into();
 }
 
 /// Returns the `needs` table of `config`. A malformed table is treated as empty; parsing the whole

@@ -51,6 +51,13 @@ pub(super) fn push_sections(page: &mut String, observations: &Observations) {
         processes.collect(),
     );
     push("Repeated lines", &["node", "line", "count", "last (ms)"], lines.collect());
+    let names = observations.unresolved_names.iter();
+    let names = names.map(|it| text_row(&[&it.node, &it.name, &format_number(it.count)]));
+    push("Unresolved names", &["node", "name", "count"], names.collect());
+    let failures = observations.failures.iter().map(|it| {
+        text_row(&[&it.property, &it.sentence, if it.is_allowed { "yes" } else { "no" }])
+    });
+    push("Failures", &["property", "message", "allowed"], failures.collect());
 }
 
 fn availability_row(route: &RouteAvailability) -> Row {

@@ -2,6 +2,8 @@
 
 use super::Recording;
 use squall_engine::event::{Event, EventKind};
+use squall_engine::run::Ending;
+use squall_explore::short_names::ShortNames;
 
 /// The log target of the lines that programs print.
 pub(crate) const OUTPUT_TARGET: &str = "stdio";
@@ -11,6 +13,27 @@ const OUTPUT_FIELD: &str = "prints";
 const INTERNAL_FIELDS: [&str; 3] = ["connections", "hash of sent bytes", "said so far"];
 
 impl Recording {
+    /// Gives real programs their short names, for a view that only people read.
+    #[doc(hidden)]
+    pub fn shorten_names(&mut self) {
+        if !self.has_programs() {
+            return;
+        }
+        let mut names = ShortNames::default();
+        names.add(&self.header.plan.cluster);
+        let shorten = |text: &str| names.apply(text).into_owned();
+        self.texts.rewrite(&shorten);
+        let mut texts: Vec<&mut String> = self.header.nodes.iter_mut().collect();
+        texts.extend(self.lanes.iter_mut().map(|lane| &mut lane.name));
+        texts.extend(self.outcome.strikes.iter_mut().map(|injection| &mut injection.whom));
+        if let Ending::Violated(violation) = &mut self.outcome.ending {
+            texts.push(&mut violation.sentence);
+        }
+        for text in texts {
+            *text = shorten(text);
+        }
+    }
+
     /// Returns true if the nodes are real programs.
     pub(crate) fn has_programs(&self) -> bool {
         (0..self.header.nodes.len()).any(|node| self.is_program(node))

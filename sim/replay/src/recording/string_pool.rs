@@ -46,6 +46,15 @@ impl StringPool {
         new
     }
 
+    /// Replaces each string, and keeps its id.
+    pub(super) fn rewrite(&mut self, replace: &dyn Fn(&str) -> String) {
+        let old = std::mem::take(self);
+        for bounds in old.starts.windows(2) {
+            self.buffer.push_str(&replace(&old.buffer[bounds[0]..bounds[1]]));
+            self.starts.push(self.buffer.len());
+        }
+    }
+
     pub(crate) fn get(&self, id: StringId) -> &str {
         let number = id.0.get() as usize;
         &self.buffer[self.starts[number - 1]..self.starts[number]]

@@ -32,8 +32,7 @@ pub(super) struct NameServer {
     /// The records, in the format of `/etc/hosts`.
     pub(super) hosts: String,
     pub(super) faults: Vec<DnsFault>,
-    /// Whether the server also answers at [`RESERVED_NAME_SERVER`].
-    pub(super) is_reserved: bool,
+    pub(super) shuffles_addresses: bool,
     /// Whether a program has bound the port of DNS. While such a program is down, lookups at
     /// 127.0.0.1 must fail as temporary errors.
     pub(super) is_replaced: bool,
@@ -83,11 +82,12 @@ impl Query<'_> {
 impl NameServer {
     fn listens_at(&self, address: SocketAddrV4) -> bool {
         address.port() == PORT
-            && (self.is_reserved && *address.ip() == RESERVED_NAME_SERVER
+            && (*address.ip() == RESERVED_NAME_SERVER
                 || !self.is_replaced && *address.ip() == Ipv4Addr::LOCALHOST)
     }
 
-    fn answer(&self, query: &Query<'_>) -> Vec<u8> {
+    /// Returns the data of the matching records, or `None` if the name does not exist.
+    fn look_up(&self, query: &Query<'_>) -> Option<Vec<Vec<u8>>> {
         let (mut exists, mut records) = (false, Vec::new());
         for (address, name) in self.hosts.lines().filter_map(|line| line.split_once(' ')) {
             let Ok(address) = address.parse::<Ipv4Addr>() else { continue };
@@ -104,11 +104,26 @@ impl NameServer {
                 }
             }
         }
-        query.respond(if exists { 0 } else { NXDOMAIN }, &records)
+        exists.then_some(records)
     }
 }
 
 impl Stack {
+    fn answer_query(&mut self, query: &Query<'_>) -> Vec<u8> {
+        let Some(mut records) = self.name_server.look_up(query) else {
+            if query.kind == ADDRESS {
+                self.fault_events.push(NetworkEvent::UnknownName(query.name.to_lowercase()));
+            }
+            return query.respond(NXDOMAIN, &[]);
+        };
+        if self.name_server.shuffles_addresses {
+            for last in (1..records.len()).rev() {
+                records.swap(last, self.random.below(last as u64 + 1) as usize);
+            }
+        }
+        query.respond(0, &records)
+    }
+
     /// Answers a datagram if it is a query for the name server. Returns false if it is not.
     pub(super) fn serve_name_query(&mut self, datagram: &Datagram) -> bool {
         if !self.name_server.listens_at(datagram.destination) {
@@ -120,8 +135,7 @@ impl Stack {
             fails |= self.random.below(1_000_000) < u64::from(*fail_ppm);
             delay += low + self.random.below(high - low + 1);
         }
-        let payload =
-            if fails { query.respond(SERVFAIL, &[]) } else { self.name_server.answer(&query) };
+        let payload = if fails { query.respond(SERVFAIL, &[]) } else { self.answer_query(&query) };
         if !self.name_server.faults.is_empty() {
             self.fault_events.push(NetworkEvent::Lookup { name: query.name, fails, delay });
         }

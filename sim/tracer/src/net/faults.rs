@@ -94,4 +94,7 @@ pub enum NetworkEvent {
         /// How late the answer is, in nanoseconds.
         delay: u64,
     },
+    /// A program asked for the IPv4 address of a name that does not exist.
+    #[doc(hidden)]
+    UnknownName(String),
 }

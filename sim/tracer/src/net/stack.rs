@@ -161,7 +161,7 @@ impl Stack {
         let middlebox = take(&mut self.middlebox);
         *self = Stack { middlebox, ..Stack::new(address, settings.tcp, seed) };
         self.name_server.hosts.clone_from(&settings.hosts);
-        self.name_server.is_reserved = settings.has_name_faults;
+        self.name_server.shuffles_addresses = settings.shuffles_addresses;
     }
 
     /// Frees the ports of the connections in TIME_WAIT.

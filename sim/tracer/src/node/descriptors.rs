@@ -61,6 +61,8 @@ pub(crate) struct RegularFile {
     pub(crate) flags: OFlags,
     /// Whether the file is a memfd that stands in for a file of `/proc`.
     pub(crate) is_generated: bool,
+    /// Whether the next read searches the file for certificates.
+    pub(crate) may_be_pem: bool,
 }
 
 /// An emulated open file description.
@@ -212,7 +214,9 @@ impl Node {
             FileType::RegularFile | FileType::Directory if !is_pollable(copy, stat.st_nlink) => {
                 let (device, inode) = (stat.st_dev, stat.st_ino);
                 let is_generated = stat.st_nlink == 0 && crate::procfs::path_of(copy).is_some();
-                File::Regular(RegularFile { device, inode, flags, is_generated })
+                let may_be_pem = !is_generated
+                    && crate::syscall::certificates::FILE_SIZES.contains(&stat.st_size);
+                File::Regular(RegularFile { device, inode, flags, is_generated, may_be_pem })
             }
             FileType::CharacterDevice if major(stat.st_rdev) == MEMORY_DEVICES => {
                 if matches!(minor(stat.st_rdev), 8 | 9) { File::Random } else { File::Other }

@@ -108,6 +108,9 @@ fn read_file(
     fs::check_direct_read(cx, fd, file, buffers, offset)?;
     if buffers.len() > 0 && !file.flags.contains(OFlags::WRONLY) {
         cx.node.inject_io_error(cx.pid, fd, Access::Read)?;
+        if file.may_be_pem {
+            super::certificates::scan(cx, fd, file)?;
+        }
     }
     Ok(Action::PassThrough)
 }

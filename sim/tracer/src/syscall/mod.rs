@@ -6,6 +6,7 @@
 //! partial results in [`Progress`].
 
 mod arguments;
+pub(crate) mod certificates;
 mod credentials;
 mod descriptor;
 mod diagnostics;

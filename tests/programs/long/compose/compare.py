@@ -70,7 +70,7 @@ def summarize_kind(name: str, scenario: Table, directory: Path) -> Table:
         "volumes": sorted({*program.get("volumes", []), *mounts} - binds.keys()),
         "after": sorted(program.get("after", [])),
         "after_start": sorted(program.get("after_start", [])),
-        "aliases": program.get("aliases", []),
+        "aliases": [it for it in program.get("aliases", []) if not it.endswith("-{index}")],
     }
 
 

@@ -100,6 +100,7 @@ fn observations() -> Observations {
         requests,
         repeated_lines: vec![RepeatedLine { node: node.clone(), line, count: 40, last_at }],
         ended_processes: vec![EndedProcess { node, command, status, count: 2, last_at }],
+        ..Observations::default()
     }
 }
 

@@ -5,6 +5,7 @@ use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::compose::{self, Kind, Remarks, Runtime, Translation, comment};
 use crate::output::formatting::shell_quote;
+use squall_engine::scenario::Document;
 use std::path::Path;
 
 /// Writes the scenario beside the Compose file, so that relative paths keep their meaning.
@@ -15,6 +16,9 @@ pub(super) fn create_compose_scenario(
     let Translation { mut text, kinds, remarks, .. } =
         compose::translate(file, Runtime::LocalPrograms, console.environment)?;
     let remarks = format_remarks(remarks);
+    if !Document::parse(&file.to_string_lossy(), &text)?.has_key(&["clocks"]) {
+        text += &format!("\n{}", scenario_file::clocks_table());
+    }
     text += &format!("\n{}", command_examples(&address_under_test(&kinds)));
     for line in &remarks {
         text += &format!("{}\n", if line.is_empty() { String::new() } else { comment(line) });

@@ -33,6 +33,7 @@ pub(super) fn create_program_scenario(
     let about = format!("{stem} stays available while its servers crash and are partitioned");
     let text = TEMPLATE
         .replace("@examples@", &command_examples(&format!("server:{port}")))
+        .replace("@clocks@", &scenario_file::clocks_table())
         .replace("@port@", &port.to_string())
         .replace("@about@", &quote(&about))
         .replace("@command@", &quote_all(&command));

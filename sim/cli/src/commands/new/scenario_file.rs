@@ -1,5 +1,6 @@
 //! Writes a generated scenario.
 
+use crate::host::console::tomorrow;
 use crate::host::exit::CliError;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -10,6 +11,12 @@ const EXAMPLES: &str = include_str!("../../../template/commands.toml.txt");
 /// Returns commented examples of drivers and final checks that talk to `address`.
 pub(super) fn command_examples(address: &str) -> String {
     EXAMPLES.replace("@address@", address)
+}
+
+/// Returns the `[clocks]` table of a new scenario.
+pub(super) fn clocks_table() -> String {
+    let comment = "# Every run begins on this date. Certificates must be valid then.";
+    format!("[clocks]\n{comment}\nstart = \"{}\"\n", tomorrow())
 }
 
 /// Creates the file. It never replaces a file, and leaves none behind if writing fails.

@@ -125,6 +125,7 @@ fn render_report(
         }
         is_incomplete = limits.stop_condition(console)();
     }
+    recording.shorten_names();
     let plan = &mut recording.header.plan;
     let origin = match code {
         Some((_, origin)) => Some(origin),

@@ -44,7 +44,7 @@ pub(crate) struct RunArgs {
     pub(crate) log: LogArgs,
     /// Print JSON: one line per run, plus a summary if there are several runs.
     #[arg(long, help_heading = heading::OUTPUT)]
-    pub(super) json: bool,
+    pub(crate) json: bool,
     /// Record the run in this file, for `replay`, `report` and `export`.
     #[arg(long, value_name = "FILE", help_heading = heading::FILES)]
     pub(super) trace: Option<String>,

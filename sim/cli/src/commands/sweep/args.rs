@@ -86,7 +86,7 @@ pub(crate) struct SweepArgs {
     pub(super) out: String,
     /// Print JSON: one object per line for each group of failures, and a summary.
     #[arg(long, help_heading = heading::OUTPUT)]
-    pub(super) json: bool,
+    pub(crate) json: bool,
 }
 
 /// A value of `--strategy`.

@@ -35,8 +35,12 @@ use yaml::{Node, Value};
 
 const DEFAULTS: &str = include_str!("../../../template/compose.yaml.txt");
 /// The comments of generated scenarios, each with the key that it explains.
-const COMMENTS: [(&str, &str); 5] = [
+const COMMENTS: [(&str, &str); 6] = [
     ("config.start", "Time 0 and the faults wait until every program is ready."),
+    (
+        "chaos.crash",
+        "With `unsynced = \"keep\"`, a crash is a kill. `\"random\"` adds power losses.",
+    ),
     ("chaos.address", "A container that is recreated can get a new address."),
     ("chaos.dns", "With `fail`, a program that needs a name to start also needs `restart`."),
     ("checks.responds_within", "After the faults, the requests of drivers get a response in time."),
@@ -47,6 +51,8 @@ const COMMENTS: [(&str, &str); 5] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Runtime {
     Images,
+    /// Images, of which one has Antithesis test templates.
+    Harness,
     LocalPrograms,
 }
 
@@ -89,8 +95,8 @@ pub(crate) fn translate(
     resolve_dependencies(&mut services, remarks)?;
     network::connect(&mut services, remarks);
     volumes::mark_shared(&mut services);
-    let names = Names::assign(&services);
-    let mut scenario = default_scenario(file, &services, overrides.as_ref())?;
+    let names = Names::assign(&services, &project.name);
+    let mut scenario = default_scenario(file, runtime, &services, overrides.as_ref())?;
     let mut comments = Vec::from(COMMENTS.map(|(key, text)| (key.to_string(), text.to_string())));
     let mut kinds = Vec::new();
     for index in 0..services.len() {
@@ -99,7 +105,9 @@ pub(crate) fn translate(
             .any(|it| it.name == services[index].name && it.condition == Condition::Completed);
         let service = &mut services[index];
         let launch = match runtime {
-            Runtime::Images => kind::launch_image(service, &project.name, remarks),
+            Runtime::Images | Runtime::Harness => {
+                kind::launch_image(service, &project.name, remarks)
+            }
             Runtime::LocalPrograms => local::launch(service, remarks),
         };
         let name = names.kind_of(&service.name).to_string();
@@ -130,15 +138,19 @@ pub(crate) fn translate(
 /// Returns the scenario without programs. It has the default faults unless `x-squall` has others.
 fn default_scenario(
     file: &Path,
+    runtime: Runtime,
     services: &[Service],
     overrides: Option<&Node>,
 ) -> Result<Node, CliError> {
     let start = Location::start_of(file);
     let mut parts = yaml::parse(DEFAULTS, &start)?;
-    if overrides.is_some_and(|it| it.get("chaos").or(it.get("faults")).is_some()) {
+    let is_single_node = matches!(services, [Service { replicas: 1, .. }]);
+    if overrides.is_some_and(has_own_faults) || runtime == Runtime::Harness && is_single_node {
         parts.truncate(1);
-    } else if matches!(services, [Service { replicas: 1, .. }]) {
-        parts.truncate(2);
+    } else if runtime == Runtime::Harness {
+        parts.drain(1..3);
+    } else {
+        parts.truncate(if is_single_node { 2 } else { 3 });
     }
     let mut scenario = Node::new(&start, Value::Map(Vec::new()));
     parts.into_iter().for_each(|part| overlay(&mut scenario, part));
@@ -147,6 +159,14 @@ fn default_scenario(
     let about = scenario.with_text(&format!("the services of {name} recover from faults"));
     overlay(&mut scenario, about.under("about").under("scenario"));
     Ok(scenario)
+}
+
+/// Returns true if `x-squall` replaces the default faults. A table of `chaos` without `every` is
+/// incomplete, so such a `chaos` adjusts them instead.
+fn has_own_faults(overrides: &Node) -> bool {
+    let Some(chaos) = overrides.get("chaos") else { return overrides.get("faults").is_some() };
+    let is_partial = |it: &Node| matches!(it.value, Value::Map(_)) && it.get("every").is_none();
+    !chaos.entries().iter().any(|(_, table)| is_partial(table))
 }
 
 fn apply_overrides(base: &mut Node, section: Node) -> Result<(), CliError> {

@@ -18,7 +18,7 @@ struct Entry {
 impl Names {
     /// A kind has the name of its service, unless that is invalid, or a node of the kind could have
     /// the name of another host.
-    pub(super) fn assign(services: &[Service]) -> Names {
+    pub(super) fn assign(services: &[Service], project: &str) -> Names {
         let mut entries = Vec::<Entry>::new();
         for service in services {
             let others = services.iter().filter(|other| other.name != service.name);
@@ -37,6 +37,9 @@ impl Names {
                 if !is_known && name != "localhost" && !aliases.contains(name) {
                     aliases.push(name.clone());
                 }
+            }
+            if !service.network.has_container_name {
+                aliases.push(format!("{project}-{}-{{index}}", service.name));
             }
             entries.push(Entry { service: service.name.clone(), kind, aliases });
         }

@@ -11,6 +11,7 @@ pub(super) struct Network {
     pub(super) hostname: Option<String>,
     /// Other names of the service.
     pub(super) aliases: Vec<String>,
+    pub(super) has_container_name: bool,
     pub(super) address: Option<Ipv4Addr>,
     /// The names that this service uses for other hosts.
     pub(super) links: Vec<Link>,
@@ -34,6 +35,7 @@ pub(super) enum Target {
 pub(super) fn read(fields: &mut Fields, remarks: &mut Remarks) -> Result<Network, CliError> {
     let mut network = Network { hostname: fields.take_text("hostname")?, ..Network::default() };
     network.aliases.extend(fields.take_text("container_name")?);
+    network.has_container_name = !network.aliases.is_empty();
     for (name, node) in fields.take_fields("networks")?.entries {
         let mut options = node.into_fields(&fields.path_of(&format!("networks.{name}")))?;
         for alias in options.take_list("aliases")? {

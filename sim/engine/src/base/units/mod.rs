@@ -4,10 +4,12 @@
 //! Invariant: every quantity is stored as an integer (nanoseconds, parts per million or parts per
 //! billion), and its [`Display`](fmt::Display) output parses back to the same value.
 
+mod date;
 pub(crate) mod drift_limits;
 mod factor;
 mod limits;
 
+pub use date::Date;
 pub(crate) use factor::unscale_span;
 pub use factor::{FACTOR_ONE, FactorRange, scale_span};
 pub use limits::NonZeroSpan;
@@ -540,6 +542,7 @@ text!(Span, "a duration such as \"150ms\"", concat!("^", span!(), "$"));
 text!(NonZeroSpan, "a duration longer than 0s, such as \"150ms\"", concat!("^", span!(), "$"));
 text!(SpanRange, "a duration or a range such as \"150ms..300ms\"", range!("", span!()));
 text!(OffsetRange, "an offset or a range such as \"-50ms..50ms\"", range!("[-+]?", span!()));
+text!(Date, "a date such as \"2026-03-01\"", "^[0-9]{4}-[0-9]{2}-[0-9]{2}$");
 text!(Ratio, "a ratio such as \"1%\" or \"5ppm\"", concat!("^", ratio!(), "$"));
 text!(DriftRange, "a drift or a range such as \"-100ppm..100ppm\"", range!("[-+]?", ratio!()));
 text!(Rate, "a rate such as \"800/s\"", concat!("^", number!(), " */ *(s|m|h)$"));

@@ -163,7 +163,7 @@ fn partition_kinds_by_budget(
     let (mut protected, mut eligible) = (Vec::new(), Vec::new());
     for (index, kind) in roster.kinds().enumerate() {
         let has_servers = roster.members(index).any(|node| !roster.is_client_program(node));
-        if has_servers && scenario.budget.limit(claim).is_none() {
+        if has_servers && !scenario.budget.spares(kind) && scenario.budget.limit(claim).is_none() {
             let is_eligible =
                 scenario.budget.max_affected(claim, index, kind, true, roster) != Some(0);
             if is_eligible { &mut eligible } else { &mut protected }.push(kind.to_string());

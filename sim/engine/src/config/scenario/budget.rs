@@ -3,7 +3,7 @@
 
 use super::fault::FaultKind;
 use super::roster::Roster;
-use super::tables::Nodes;
+use super::tables::{Nodes, schema_of_file_type};
 use crate::base::ids::NodeId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -18,24 +18,73 @@ pub const CHAOS_PREFIX: &str = "chaos-";
 /// `[budget]`: how many nodes may be down, wiped or cut off at the same time, in total or per kind.
 /// If a key is absent, `[[faults]]` are not limited, and `[chaos]` limits `down` and `cut` to a
 /// minority of each kind and `wiped` to 0.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
+///
+/// The key `spare` has no field. If it is set, a reserved entry of `wiped` stores both keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "BudgetFile", into = "BudgetFile")]
 pub struct Budget {
     /// Maximum number of nodes that are down after a crash, permanently or temporarily.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub down: Option<Nodes>,
     /// Maximum number of nodes, over the whole run, that crash permanently, have their disk erased
     /// or lose durable data. A node that has left the cluster no longer counts.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub wiped: Option<Nodes>,
     /// Maximum number of nodes that are cut off from the best-connected node, in either direction.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub cut: Option<Nodes>,
     /// Number of nodes per kind that `[chaos]` may affect even if they are not a minority. Default:
     /// 1 for `programs` and `maelstrom`, otherwise 0.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub at_least: Option<u32>,
 }
+
+/// `[budget]`: how many nodes may be down, wiped or cut off at the same time, in total or per kind.
+/// If a key is absent, `[[faults]]` are not limited, and `[chaos]` limits `down` and `cut` to a
+/// minority of each kind and `wiped` to 0.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename = "Budget", expecting = "struct Budget", deny_unknown_fields, default)]
+struct BudgetFile {
+    /// Maximum number of nodes that are down after a crash, permanently or temporarily.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    down: Option<Nodes>,
+    /// Maximum number of nodes, over the whole run, that crash permanently, have their disk erased
+    /// or lose durable data. A node that has left the cluster no longer counts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wiped: Option<Nodes>,
+    /// Maximum number of nodes that are cut off from the best-connected node, in either direction.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cut: Option<Nodes>,
+    /// Number of nodes per kind that `[chaos]` may affect even if they are not a minority. Default:
+    /// 1 for `programs` and `maelstrom`, otherwise 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    at_least: Option<u32>,
+    /// The kinds of node that `[chaos]` never targets. Their peers can still fail.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    spare: Vec<String>,
+}
+
+/// Precedes the JSON of `wiped` and `spare` in the name of the reserved entry.
+const RESERVED_PREFIX: &str = "\0budget ";
+
+impl From<Budget> for BudgetFile {
+    fn from(budget: Budget) -> BudgetFile {
+        let (wiped, spare) = budget.wiped_and_spare();
+        BudgetFile { down: budget.down, wiped, cut: budget.cut, at_least: budget.at_least, spare }
+    }
+}
+
+impl TryFrom<BudgetFile> for Budget {
+    type Error = &'static str;
+
+    fn try_from(file: BudgetFile) -> Result<Budget, Self::Error> {
+        let BudgetFile { down, wiped, cut, at_least, spare } = file;
+        let mut budget = Budget { down, wiped, cut, at_least };
+        if budget.reserved_entry().is_some() {
+            return Err("a name must not begin with a NUL character");
+        }
+        spare.iter().for_each(|kind| budget.spare(kind));
+        Ok(budget)
+    }
+}
+
+schema_of_file_type!(Budget, BudgetFile);
 
 /// A budget limit that a fault counts against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,12 +144,62 @@ impl std::fmt::Display for BudgetExcess {
 }
 
 impl Budget {
+    /// Adds a kind of node to the key `spare`.
+    #[doc(hidden)]
+    pub fn spare(&mut self, kind: &str) {
+        let (wiped, mut spare) = self.wiped_and_spare();
+        if !spare.iter().any(|other| other == kind) {
+            spare.push(kind.to_string());
+        }
+        let json = serde_json::to_string(&(wiped, spare)).expect("the keys are plain data");
+        self.wiped = Some(Nodes::Kinds([(format!("{RESERVED_PREFIX}{json}"), 0)].into()));
+    }
+
+    /// Returns the key `spare`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn spared_kinds(&self) -> Vec<String> {
+        self.wiped_and_spare().1
+    }
+
+    /// Returns true if the key `spare` lists `kind`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn spares(&self, kind: &str) -> bool {
+        self.spared_kinds().iter().any(|other| other == kind)
+    }
+
+    pub(crate) fn spared_nodes(&self, roster: &Roster) -> Vec<NodeId> {
+        let kinds = roster.kinds().enumerate().filter(|(_, kind)| self.spares(kind));
+        kinds.flat_map(|(index, _)| roster.members(index)).collect()
+    }
+
+    fn reserved_entry(&self) -> Option<&str> {
+        let Some(Nodes::Kinds(kinds)) = &self.wiped else { return None };
+        kinds.keys().find_map(|name| name.strip_prefix(RESERVED_PREFIX))
+    }
+
+    fn wiped_and_spare(&self) -> (Option<Nodes>, Vec<String>) {
+        match self.reserved_entry() {
+            Some(json) => serde_json::from_str(json).expect("only `spare` writes this entry"),
+            None => (self.wiped.clone(), Vec::new()),
+        }
+    }
+
+    /// Like [`Budget::limit`], but never returns the reserved entry.
+    pub(crate) fn decoded_limit(&self, claim: BudgetCategory) -> Option<Nodes> {
+        match claim {
+            BudgetCategory::Wiped => self.wiped_and_spare().0,
+            BudgetCategory::Down | BudgetCategory::Cut => self.limit(claim).cloned(),
+        }
+    }
+
     /// Returns the limit for `claim` if the scenario sets one.
     #[must_use]
     pub fn limit(&self, claim: BudgetCategory) -> Option<&Nodes> {
         match claim {
             BudgetCategory::Down => self.down.as_ref(),
-            BudgetCategory::Wiped => self.wiped.as_ref(),
+            BudgetCategory::Wiped => self.wiped_and_spare().0.and(self.wiped.as_ref()),
             BudgetCategory::Cut => self.cut.as_ref(),
         }
     }
@@ -116,9 +215,9 @@ impl Budget {
         roster: &Roster,
     ) -> Option<BudgetExcess> {
         let count = nodes.iter().filter(|node| !roster.is_client_program(**node)).count() as u32;
-        if let Some(Nodes::Count(max)) = self.limit(claim) {
-            let excess = BudgetExcess { claim, kind: None, count, max: *max };
-            return (count > *max).then_some(excess);
+        if let Some(Nodes::Count(max)) = self.decoded_limit(claim) {
+            let excess = BudgetExcess { claim, kind: None, count, max };
+            return (count > max).then_some(excess);
         }
         let kinds: Vec<String> = roster.kinds().map(str::to_string).collect();
         for (kind_index, kind) in kinds.into_iter().enumerate() {
@@ -146,8 +245,8 @@ impl Budget {
         kind: &str,
         roster: &Roster,
     ) -> bool {
-        roster.is_client_kind(kind_index)
-            && !matches!(self.limit(claim), Some(Nodes::Kinds(kinds)) if kinds.contains_key(kind))
+        let lists_kind = |limit| matches!(limit, Nodes::Kinds(kinds) if kinds.contains_key(kind));
+        roster.is_client_kind(kind_index) && !self.decoded_limit(claim).is_some_and(lists_kind)
     }
 
     /// Returns how many nodes of a kind `[chaos]` may affect at the same time if no limit is set.
@@ -171,8 +270,8 @@ impl Budget {
         if self.is_exempt(claim, kind_index, kind, roster) {
             return from_chaos.then_some(0);
         }
-        match self.limit(claim) {
-            Some(Nodes::Count(max)) => Some(*max),
+        match self.decoded_limit(claim) {
+            Some(Nodes::Count(max)) => Some(max),
             // A kind that is missing from the table must not be affected.
             Some(Nodes::Kinds(kinds)) => Some(kinds.get(kind).copied().unwrap_or(0)),
             None if !from_chaos => None,

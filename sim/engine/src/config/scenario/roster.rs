@@ -264,9 +264,18 @@ impl Roster {
         self.nodes().map(|id| self.name(id)).collect()
     }
 
-    /// Returns the participant with the given name.
+    /// Returns the participant with the given name. The only node of a kind that ends in a digit
+    /// also has the name of its kind.
     #[must_use]
     pub fn find(&self, name: &str) -> Option<NodeId> {
+        self.find_by_full_name(name).or_else(|| {
+            let mut members = self.members_of(name)?;
+            let has_short_name = members.len() == 1 && name.ends_with(|c: char| c.is_ascii_digit());
+            if has_short_name { members.next() } else { None }
+        })
+    }
+
+    fn find_by_full_name(&self, name: &str) -> Option<NodeId> {
         let node = |start: u32, count: u32, number: &str| {
             let index = parse_index(number, self.first).filter(|index| *index < count);
             index.map(|index| NodeId::node(start + index))

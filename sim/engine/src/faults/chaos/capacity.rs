@@ -26,6 +26,7 @@ pub(crate) struct Capacity<'a> {
     /// Whether `budget.at_least` is set. Such a budget may allow all servers to be affected
     /// concurrently.
     has_floor: bool,
+    spared: Vec<NodeId>,
 }
 
 impl<'a> Capacity<'a> {
@@ -37,14 +38,17 @@ impl<'a> Capacity<'a> {
         claims: &[BudgetCategory],
     ) -> Capacity<'a> {
         let limit = |(kind_index, kind): (usize, &str)| {
+            if budget.spares(kind) {
+                return 0;
+            }
             let claimed = claims
                 .iter()
                 .filter_map(|claim| budget.max_affected(*claim, kind_index, kind, true, roster));
             claimed.min().unwrap_or_else(|| budget.default_limit(kind_index, roster))
         };
         let remaining = roster.kinds().enumerate().map(limit).collect();
-        let totals = claims.iter().filter_map(|claim| match budget.limit(*claim) {
-            Some(Nodes::Count(limit)) => Some(*limit),
+        let totals = claims.iter().filter_map(|claim| match budget.decoded_limit(*claim) {
+            Some(Nodes::Count(limit)) => Some(limit),
             Some(Nodes::Kinds(_)) | None => None,
         });
         let total = totals.min().unwrap_or(u32::MAX);
@@ -58,6 +62,7 @@ impl<'a> Capacity<'a> {
             taken,
             exclusive_until: None,
             has_floor,
+            spared: budget.spared_nodes(roster),
         }
     }
 
@@ -137,10 +142,13 @@ impl<'a> Capacity<'a> {
             return Vec::new();
         }
         minority.truncate(self.total as usize);
-        // A partition with all servers on one side would block no links.
+        // A partition with all servers on one side would block no links, or cut off spared nodes.
         if self.has_floor
             && minority.len() > 1
-            && self.roster.servers().all(|node| minority.contains(&node))
+            && self
+                .roster
+                .servers()
+                .all(|node| minority.contains(&node) || self.spared.contains(&node))
         {
             stream.shuffle(&mut minority);
             minority.truncate(minority.len() / 2);

@@ -38,10 +38,13 @@ pub const FAULTS_MAX: usize = 10_000;
 pub fn generate_faults(scenario: &Scenario, roster: &Roster, seed: u64) -> Vec<Fault> {
     let heading = &scenario.scenario;
     let end = heading.duration.saturating_sub(heading.calm);
-    let context = ChaosContext { roster, budget: &scenario.budget, seed, end };
+    let spared = scenario.budget.spared_nodes(roster);
+    let context = ChaosContext { roster, spared, budget: &scenario.budget, seed, end };
     let chaos = &scenario.chaos;
     let mut faults =
         if chaos.swarm { chaos.swarm(seed).draw(&context) } else { chaos.draw(&context) };
+    // A group is empty if all of its nodes are spared.
+    faults.retain(|fault| fault.nodes.as_ref().is_none_or(|it| !it.selectors().is_empty()));
     if chaos.spec().revision == Some(0) {
         for fault in faults.iter_mut().filter(|fault| fault.has_revisions()) {
             fault.edit(&mut |spec| spec.revision = Some(0));
@@ -54,6 +57,8 @@ pub fn generate_faults(scenario: &Scenario, roster: &Roster, seed: u64) -> Vec<F
 /// phase.
 pub(crate) struct ChaosContext<'a> {
     pub(crate) roster: &'a Roster,
+    /// The nodes of the kinds in `budget.spare`.
+    pub(crate) spared: Vec<NodeId>,
     budget: &'a Budget,
     seed: u64,
     end: Span,
@@ -67,6 +72,24 @@ pub(crate) struct LinkTargets {
 }
 
 impl ChaosContext<'_> {
+    /// Returns a random initial server, or `None` if all are spared.
+    pub(crate) fn random_target(&self, stream: &mut Stream) -> Option<NodeId> {
+        let is_target = |node: &NodeId| !self.spared.contains(node) && !self.roster.is_spare(*node);
+        self.roster.servers().find(is_target)?;
+        std::iter::repeat_with(|| self.roster.random_server(stream)).find(is_target)
+    }
+
+    /// Removes the spared nodes from the group that `selector` names. Returns its target and nodes.
+    pub(crate) fn group(&self, selector: &str, mut nodes: Vec<NodeId>) -> (Target, Vec<NodeId>) {
+        if !nodes.iter().any(|node| self.spared.contains(node)) {
+            return (Target::One(selector.to_string()), nodes);
+        }
+        nodes.retain(|id| {
+            !id.is_client() && !self.roster.is_client_program(*id) && !self.spared.contains(id)
+        });
+        (Target::Many(nodes.iter().map(|node| self.roster.name(*node)).collect()), nodes)
+    }
+
     /// Creates a capacity tracker for faults that count against the budget categories in `claims`.
     pub(crate) fn capacity(&self, claims: &[BudgetCategory]) -> Capacity<'_> {
         Capacity::new(self.roster, self.budget, claims)
@@ -80,6 +103,7 @@ impl ChaosContext<'_> {
         let by_default = self.budget.limit(claim).is_none();
         let is_exempt = move |(kind_index, kind): &(usize, &str)| {
             by_default
+                && !self.budget.spares(kind)
                 && !self.roster.is_client_kind(*kind_index)
                 && self.budget.max_affected(claim, *kind_index, kind, true, self.roster) == Some(0)
         };
@@ -132,7 +156,7 @@ impl ChaosContext<'_> {
         let mut faults = Vec::new();
         while let Some(at) = arrivals.next() {
             let lasts = arrivals.sample_duration(lasts);
-            let node = self.roster.random_server(&mut arrivals.stream);
+            let Some(node) = self.random_target(&mut arrivals.stream) else { break };
             faults.push(Fault {
                 name: named_fault(kind, faults.len()).name,
                 at: Some(SpanRange::exactly(at)),

@@ -4,7 +4,7 @@ use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator};
 use crate::base::ids::NodeId;
 use crate::base::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use crate::config::scenario::ScenarioError;
-use crate::config::scenario::fault::{Fault, Target};
+use crate::config::scenario::fault::Fault;
 use crate::config::scenario::tree::steps;
 use crate::config::scenario::validate::TableValidator;
 use crate::faults::chaos::{ChaosContext, Intensity, named_fault};
@@ -140,7 +140,7 @@ impl FaultGenerator for ChaosChance {
             faults.push(Fault {
                 at: Some(SpanRange::exactly(at)),
                 lasts: Some(SpanRange::exactly(lasts)),
-                nodes: Some(Target::One("all".to_string())),
+                nodes: Some(context.group("all", context.roster.nodes().collect()).0),
                 chance: Some(Chance { points, enabled, taken }),
                 ..named_fault("chance", faults.len())
             });

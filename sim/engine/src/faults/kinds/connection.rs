@@ -4,7 +4,7 @@
 use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, FaultyMachines, KindSpec};
 use crate::api::machine::FaultPhase;
 use crate::base::ids::NodeId;
-use crate::base::units::{NonZeroSpan, Span, SpanRange, not_zero};
+use crate::base::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use crate::config::scenario::ScenarioError;
 use crate::config::scenario::fault::{Fault, Target};
 use crate::config::scenario::roster::Roster;
@@ -178,7 +178,7 @@ impl FaultBehaviour for Connection {
     }
 }
 
-/// `chaos.connection`: breaks one connection of a random node at a time.
+/// `chaos.connection`: breaks connections of a random node, by default one at a time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -193,6 +193,10 @@ pub struct ChaosConnection {
     /// The port on which the connections were accepted. Default: any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<NonZeroU16>,
+    /// The share of these faults that instead drop all connections of the node, as a NAT does when
+    /// it loses its table. Default: 0%.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drop_all: Option<Ratio>,
 }
 
 impl FaultGenerator for ChaosConnection {
@@ -215,13 +219,15 @@ impl FaultGenerator for ChaosConnection {
         while let Some(at) = arrivals.next() {
             let action = actions[arrivals.stream.below(actions.len() as u64) as usize];
             let direction = DIRECTIONS[arrivals.stream.below(DIRECTIONS.len() as u64) as usize];
-            let node = context.roster.random_server(&mut arrivals.stream);
+            let Some(node) = context.random_target(&mut arrivals.stream) else { break };
+            let drops_all = self.drop_all.is_some_and(|share| arrivals.stream.chance(share));
+            let (action, direction) = if drops_all { (Drop, None) } else { (action, direction) };
             let connection = Connection {
                 action,
                 peers: None,
                 port: self.port,
                 direction: if action == Drop { direction } else { None },
-                count: Some(NonZeroU32::MIN),
+                count: (!drops_all).then_some(NonZeroU32::MIN),
             };
             faults.push(Fault {
                 name: named_fault("connection", faults.len()).name,

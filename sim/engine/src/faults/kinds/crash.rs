@@ -184,7 +184,7 @@ impl FaultGenerator for ChaosCrash {
     fn generate(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
         let mut arrivals = context.arrivals("crash", self.every);
         let mut budget = context.capacity(&[BudgetCategory::Down]);
-        let victim = context.roster.random_server(&mut arrivals.stream);
+        let Some(victim) = context.random_target(&mut arrivals.stream) else { return Vec::new() };
         // The node that is reserved for step-triggered crashes cannot take part in a zone or
         // cluster crash. Step triggers are therefore used only if single-node crashes are enabled.
         let single = self.whom.is_empty() || self.whom.contains(&Extent::Node);
@@ -283,10 +283,10 @@ pub(super) fn select_group(
     let roster = context.roster;
     match extent {
         Extent::Node => None,
-        Extent::Cluster => Some((Target::One("all".to_string()), roster.nodes().collect())),
+        Extent::Cluster => Some(context.group("all", roster.nodes().collect())),
         Extent::Zone => {
             let zone = pick_index(random_bits, roster.zones().len());
-            Some((Target::One(roster.zones().get(zone)?.clone()), roster.zone_members(zone)))
+            Some(context.group(roster.zones().get(zone)?, roster.zone_members(zone)))
         }
     }
 }

@@ -91,7 +91,11 @@ impl FaultGenerator for ChaosDns {
 
     fn generate(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
         let roster = context.roster;
-        let nodes: Vec<NodeId> = roster.nodes().filter(|node| !roster.is_spare(*node)).collect();
+        let is_target = |node: &NodeId| !roster.is_spare(*node) && !context.spared.contains(node);
+        let nodes: Vec<NodeId> = roster.nodes().filter(is_target).collect();
+        if nodes.is_empty() {
+            return Vec::new();
+        }
         let mut arrivals = context.arrivals("dns", self.every);
         let mut faults = Vec::new();
         while let Some(at) = arrivals.next() {

@@ -16,6 +16,13 @@ pub(super) fn check_budget(
     targets: &ResolvedTargets,
 ) -> Option<String> {
     let is_generated = fault.name.starts_with(CHAOS_PREFIX);
+    if is_generated
+        && let ResolvedTargets::Nodes(nodes) = targets
+        && let Some(node) =
+            budget.spared_nodes(system.roster()).iter().find(|it| nodes.contains(it))
+    {
+        return Some(format!("the budget spares {}", system.roster().name(*node)));
+    }
     for claim in fault.behaviour().budget_claims() {
         if !is_generated && budget.limit(*claim).is_none() {
             continue;

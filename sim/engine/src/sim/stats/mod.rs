@@ -19,7 +19,8 @@ pub use client_errors::ErrorCounts;
 pub use crashes::CrashLosses;
 pub(crate) use ledger::StatsAggregator;
 pub use observations::{
-    EndedProcess, Observations, Outage, RepeatedLine, RouteAvailability, RouteStats,
+    EndedProcess, Observations, ObservedFailure, Outage, RepeatedLine, RouteAvailability,
+    RouteStats, UnresolvedName,
 };
 pub use phases::{PhaseStats, PhaseValue};
 pub use time_series::{MeasureSeries, SampleSummary, TimeSeries};

@@ -18,6 +18,38 @@ pub struct Observations {
     pub requests: Vec<RouteStats>,
     pub ended_processes: Vec<EndedProcess>,
     pub repeated_lines: Vec<RepeatedLine>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unresolved_names: Vec<UnresolvedName>,
+    /// Empty unless an assertion failed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failures: Vec<ObservedFailure>,
+}
+
+/// A host name that a node looked up, and that does not exist.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnresolvedName {
+    pub node: String,
+    pub name: String,
+    pub count: u64,
+}
+
+/// A failed assertion, or the failure that ended a run after one.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ObservedFailure {
+    pub property: String,
+    /// For an assertion, its id.
+    pub cause: String,
+    pub sentence: String,
+    /// Whether `checks.allow_assertions` lists the assertion.
+    pub is_allowed: bool,
+    pub runs: u64,
+}
+
+impl ObservedFailure {
+    /// The key of `plan.config` that lets a run continue after a failed assertion.
+    pub const CONTINUE_KEY: &str = "continues_after_assertions";
 }
 
 /// The requests of one client to one route of a server.

@@ -170,14 +170,14 @@ fn every_common_fault_key_is_documented() {
 
 /// The expected list of tables and their keys.
 const TABLES: Expect = expect![[r#"
-    budget: at_least cut down wiped
+    budget: at_least cut down spare wiped
     chaos: address chance clock clog connection crash damage degrade disk dns exhaust hold lag membership partition pause restart revision slow stall swarm wipe
     chaos.address: dns_delay down every whom
     chaos.chance: enabled every for points taken
     chaos.clock: drift every for jump offset strobe
     chaos.clock.strobe: by period
     chaos.clog: every for
-    chaos.connection: actions every port
+    chaos.connection: actions drop_all every port
     chaos.crash: down every for_good unsynced whom
     chaos.damage: actions down every files
     chaos.degrade: bandwidth corruption duplication every for latency loss reordering
@@ -199,9 +199,9 @@ const TABLES: Expect = expect![[r#"
     chaos.slow: cpu disk every for
     chaos.stall: every for syscalls
     chaos.wipe: down every
-    checks: allow always consistency deny eventually final_reads isolation progress_within recovers_within responds_within roles served_within sometimes wait_for_ready
+    checks: allow allow_assertions always consistency deny eventually final_reads isolation progress_within recovers_within responds_within roles served_within sometimes wait_for_ready
     checks.roles: for max min
-    clocks: drift offset
+    clocks: drift offset start
     cluster: client_kind clients first nodes spares zones
     disk: sync verified
     faults: address after after_step at at_site before_sync bind chance clock clog connection crash damage degrade delay disk dns exhaust for handler hold join lag membership message name nodes of outcome partition past pause restart revision slow stall step through_calm until when wipe within

@@ -45,9 +45,10 @@ pub(super) fn aim(
     let (kind, has_budget) = (first.fault.kind().name(), has_budget(first.fault));
     // A budget need not protect client programs, but `[chaos]` never targets them.
     let has_client_programs = roster.nodes().any(|node| roster.is_client_program(node));
-    let (watched, target, count) = if has_budget && !has_client_programs {
+    let has_exempt_nodes = has_client_programs || !plan.budget.spared_kinds().is_empty();
+    let (watched, target, count) = if has_budget && !has_exempt_nodes {
         (moment.node_kind.as_deref(), TRIGGER_NODE, moment.count)
-    } else if has_client_programs && moment.trigger.assertion.is_some() {
+    } else if has_exempt_nodes && moment.trigger.assertion.is_some() {
         // The assertion may be a client program's, and an SDK reports it once in each process.
         (None, first.node, 1)
     } else {

@@ -85,7 +85,7 @@ fn enable_stalls(subject: &dyn Subject, plan: &mut Plan, roster: &Roster, stalls
     let mut is_enabled = false;
     for kind in roster.kinds() {
         let mut nodes = roster.members_of(kind).into_iter().flatten();
-        if !nodes.any(|node| roster.is_client_program(node)) {
+        if !plan.budget.spares(kind) && !nodes.any(|node| roster.is_client_program(node)) {
             is_enabled |= subject.enable_stalls(plan, kind, stalls);
         }
     }

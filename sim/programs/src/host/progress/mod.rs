@@ -337,7 +337,7 @@ impl ClusterProgress {
     /// end.
     pub(crate) fn is_stalled(&self) -> bool {
         let end = self.origin.map_or(Span::ZERO, |origin| origin + self.duration);
-        self.now > self.last_progress.max(end) + self.stall_timeout
+        self.now > self.last_progress.max(end) + self.stall_timeout + self.template.setup_timeout()
             && !self.assignments.iter().any(|assignment| assignment.is_running)
     }
 
@@ -433,7 +433,11 @@ impl ClusterProgress {
         };
         let mut text: String = roster.nodes().zip(&self.members).filter_map(describe).collect();
         if self.template.awaits_setup {
-            text += "; no program has reported `setup_complete`, for which test templates wait";
+            let limit = self.stall_timeout + self.template.setup_timeout();
+            text += &format!(
+                "; no program has reported `setup_complete`, for which test templates wait \
+                 {limit}; a longer `ready.within` of any program extends that"
+            );
         }
         text
     }

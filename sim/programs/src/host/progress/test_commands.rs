@@ -50,6 +50,13 @@ pub(super) struct Template {
     warnings: Vec<(&'static str, String)>,
 }
 
+impl Template {
+    /// Returns how much longer the cluster may go without progress before `setup_complete`.
+    pub(super) fn setup_timeout(&self) -> Span {
+        if self.awaits_setup { TIMEOUT } else { Span::ZERO }
+    }
+}
+
 fn choose<T: Copy>(random: &mut Stream, items: &[T]) -> Option<T> {
     (!items.is_empty()).then(|| items[random.below(items.len() as u64) as usize])
 }

@@ -1,6 +1,6 @@
 //! The `[checks]` table.
 
-use super::{Consistency, Isolation, RoleBounds, TimeLimit};
+use super::{Consistency, Isolation, RoleBounds, TimeLimit, schema_of_file_type};
 use crate::base::units::{NonZeroSpan, Span, not_zero};
 use crate::base::warning_codes::{ALL_WARNINGS, Waiver};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -34,6 +34,9 @@ macro_rules! checks_tables {
             /// that are not in `allow`.
             #[serde(skip_serializing_if = "Vec::is_empty")]
             deny: Vec<Denial>,
+            /// For real programs: the ids of assertions whose failures are listed, but fail no run.
+            #[serde(skip_serializing_if = "Vec::is_empty")]
+            allow_assertions: Vec<String>,
             /// For `programs`: after the faults and `recovers_within`, each route that drivers used
             /// successfully must respond within this time, and not only with server errors.
             /// Default: not checked.
@@ -48,9 +51,12 @@ macro_rules! checks_tables {
 
         impl From<Checks> for ChecksFile {
             fn from(mut checks: Checks) -> ChecksFile {
-                let AddedChecks { deny, responds_within, requests } = checks.added();
+                let AddedChecks { allow_assertions, deny, responds_within, requests } =
+                    checks.added();
                 checks.set_added(&AddedChecks::default());
-                ChecksFile { $($field: checks.$field,)+ deny, responds_within, requests }
+                ChecksFile {
+                    $($field: checks.$field,)+ allow_assertions, deny, responds_within, requests
+                }
             }
         }
 
@@ -58,12 +64,14 @@ macro_rules! checks_tables {
             type Error = &'static str;
 
             fn try_from(file: ChecksFile) -> Result<Checks, Self::Error> {
-                let ChecksFile { $($field,)+ deny, responds_within, requests } = file;
+                let ChecksFile { $($field,)+ allow_assertions, deny, responds_within, requests } =
+                    file;
                 let mut checks = Checks { $($field,)+ };
                 if checks.roles.keys().any(|role| role.starts_with(RESERVED_PREFIX)) {
                     return Err("a name must not begin with a NUL character");
                 }
-                checks.set_added(&AddedChecks { deny, responds_within, requests });
+                let added = AddedChecks { allow_assertions, deny, responds_within, requests };
+                checks.set_added(&added);
                 Ok(checks)
             }
         }
@@ -129,6 +137,7 @@ const RESERVED_PREFIX: &str = "\0checks ";
 /// The keys of `[checks]` that have no field in [`Checks`].
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 struct AddedChecks {
+    allow_assertions: Vec<String>,
     deny: Vec<Denial>,
     responds_within: Option<Span>,
     requests: Vec<String>,
@@ -147,6 +156,21 @@ impl Checks {
     #[must_use]
     pub fn requests(&self) -> Vec<String> {
         self.added().requests
+    }
+
+    /// Returns the key `allow_assertions`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allowed_assertions(&self) -> Vec<String> {
+        self.added().allow_assertions
+    }
+
+    /// Adds an id to the key `allow_assertions`.
+    #[doc(hidden)]
+    pub fn allow_assertion(&mut self, id: &str) {
+        let mut added = self.added();
+        added.allow_assertions.push(id.to_string());
+        self.set_added(&added);
     }
 
     /// Returns the key `deny`.
@@ -197,19 +221,7 @@ impl Checks {
     }
 }
 
-impl JsonSchema for Checks {
-    fn schema_name() -> Cow<'static, str> {
-        ChecksFile::schema_name()
-    }
-
-    fn schema_id() -> Cow<'static, str> {
-        ChecksFile::schema_id()
-    }
-
-    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        ChecksFile::json_schema(generator)
-    }
-}
+schema_of_file_type!(Checks, ChecksFile);
 
 /// An entry of `checks.deny`.
 #[doc(hidden)]

@@ -4,6 +4,7 @@
 //! the names they refer to exist. Plans serialize the same types.
 
 mod checks;
+mod clocks;
 mod network;
 mod time_limit;
 
@@ -14,6 +15,7 @@ pub use crate::faults::kinds::{
     ChaosWipe, Extent,
 };
 pub use checks::{Checks, Denial};
+pub use clocks::Clocks;
 pub use network::{
     Bandwidth, InFlightRule, Latency, Link, Network, Priorities, Reordering, Streams, ZoneLatencies,
 };
@@ -26,11 +28,31 @@ pub(crate) use time_limit::is_enabled;
 use super::bound::Bound;
 use super::budget::Budget;
 use super::fault::Fault;
-use crate::base::units::{DriftRange, NonZeroSpan, OffsetRange, Rate, Span, SpanRange, not_zero};
+use crate::base::units::{NonZeroSpan, Rate, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use squall_check::txn::Level;
 use std::collections::BTreeMap;
+
+/// Gives a released table the schema of its file type, which has the keys that were added later.
+macro_rules! schema_of_file_type {
+    ($Released:ident, $File:ident) => {
+        impl JsonSchema for $Released {
+            fn schema_name() -> std::borrow::Cow<'static, str> {
+                $File::schema_name()
+            }
+
+            fn schema_id() -> std::borrow::Cow<'static, str> {
+                $File::schema_id()
+            }
+
+            fn json_schema(generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
+                $File::json_schema(generator)
+            }
+        }
+    };
+}
+pub(super) use schema_of_file_type;
 
 /// The contents of a scenario file, except for the protocol-specific `[config]`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -191,16 +213,6 @@ pub enum Nodes {
     Count(u32),
     /// A number of nodes for each kind. Nodes are named by kind and number.
     Kinds(BTreeMap<String, u32>),
-}
-
-/// `[clocks]`: clock offset and drift, sampled once for each node and client.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Clocks {
-    /// The offset of the wall clock from true time.
-    pub offset: OffsetRange,
-    /// How much faster than true time the wall clock and the monotonic clock run.
-    pub drift: DriftRange,
 }
 
 /// `[disk]`: the behaviour of the nodes' disks.

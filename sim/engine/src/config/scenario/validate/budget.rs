@@ -14,10 +14,18 @@ use crate::config::scenario::tree::steps;
 
 impl Validator<'_> {
     pub(super) fn validate_budget(&self) -> Result<(), ScenarioError> {
+        let known: Vec<&str> = self.roster.kinds().collect();
+        for kind in self.scenario.budget.spared_kinds() {
+            if !known.contains(&kind.as_str()) {
+                let message = format!("the cluster has no node kind `{kind}`");
+                return self.unknown_name_error(&steps!["budget", "spare"], message, &kind, &known);
+            }
+        }
         for claim in BudgetCategory::ALL {
-            let Some(Nodes::Kinds(counts)) = self.scenario.budget.limit(claim) else { continue };
+            let Some(Nodes::Kinds(counts)) = self.scenario.budget.decoded_limit(claim) else {
+                continue;
+            };
             for kind in counts.keys() {
-                let known: Vec<&str> = self.roster.kinds().collect();
                 if !known.contains(&kind.as_str()) {
                     let protocol = self.info.protocol;
                     let message = format!("{protocol} has no node kind `{kind}`");

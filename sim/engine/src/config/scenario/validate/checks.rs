@@ -99,6 +99,9 @@ impl Validator<'_> {
         } else if checks.responds_within().is_some() && !info.recovery {
             let message = "`responds_within` is for the protocol `programs`; use `progress_within`";
             ("responds_within", message.to_string())
+        } else if !checks.allowed_assertions().is_empty() && !info.readiness {
+            let message = "`allow_assertions` is for the protocols `programs` and `maelstrom`";
+            ("allow_assertions", message.to_string())
         } else if checks.wait_for_ready == Some(true) && !info.readiness {
             let message = "`wait_for_ready` is for the protocols `programs` and `maelstrom`";
             ("wait_for_ready", message.to_string())

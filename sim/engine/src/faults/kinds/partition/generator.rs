@@ -128,6 +128,8 @@ fn generate_partition(
             let nodes = budget.acquire_all_one_at_a_time(at, until)?;
             shape_among(nodes.iter().map(name).collect())
         }
+        // These shapes block links of every node.
+        Shape::MajoritiesRing | Shape::RandomGraph if !stage.spared.is_empty() => None,
         Shape::MajoritiesRing | Shape::RandomGraph => {
             budget.acquire_exclusive(at, until).then(|| Partition::from_shape(shape))
         }
