@@ -106,7 +106,9 @@ pub(super) fn connect(services: &mut [Service], remarks: &mut Remarks) {
         }
     }
     let is_isolated = |one: &Service, other: &Service| {
-        one.network.networks.iter().all(|name| !other.network.networks.contains(name))
+        one.sidecar_of.is_none()
+            && other.sidecar_of.is_none()
+            && one.network.networks.iter().all(|name| !other.network.networks.contains(name))
     };
     for service in services.iter() {
         if let Some(other) = services.iter().find(|other| is_isolated(service, other)) {

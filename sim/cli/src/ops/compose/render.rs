@@ -5,7 +5,7 @@ use super::yaml::{Node, Value};
 use crate::output::toml::quote;
 
 /// The tables of a program that are written with one dotted key for each entry.
-const DOTTED_TABLES: [&str; 3] = ["environment", "copy", "files"];
+const DOTTED_TABLES: [&str; 4] = ["environment", "copy", "mounts", "files"];
 
 #[derive(Debug, Default)]
 pub(super) struct Toml {
