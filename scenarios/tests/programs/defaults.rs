@@ -76,6 +76,10 @@ pub(crate) fn spared_service_is_the_target_of_no_generated_fault() {
     for fault in plan["faults"].as_array().expect("the plan has faults") {
         assert!(!fault["nodes"].to_string().contains("fragile"), "{fault}");
     }
+    let sweep = "sweep compose.yaml --seeds 8 --strategy guided --set budget.spare=['fragile'] \
+                 --set checks.allow=['no-packets']";
+    let output = project.expect(0, sweep);
+    assert!(output.contains("disk") && !output.contains("spares"), "{output}");
     let output = project.expect(2, "run compose.yaml --set budget.spare=['fragil']");
     assert_mentions(&output, &["did you mean `fragile`?"]);
 }

@@ -5,9 +5,9 @@
 use super::intensity::{choose, is_chaos};
 use crate::results::coverage::VARIED_PREFIX;
 use squall_engine::plan::Plan;
-use squall_engine::scenario::ProtocolInfo;
 use squall_engine::scenario::fault::{Degrade, Disk, Fault, Target};
 use squall_engine::scenario::tables::{Arrivals, Latency, Reordering};
+use squall_engine::scenario::{ProtocolInfo, Roster};
 use squall_engine::stream::Stream;
 use squall_engine::subject::Planner;
 use squall_engine::units::{Ratio, Span, SpanRange};
@@ -163,15 +163,27 @@ impl Variation<'_> {
     }
 
     fn vary_disk(&mut self) {
-        if self.varies("disk.sync") {
+        if self.varies("disk.sync")
+            && let Some(nodes) = self.unspared_nodes()
+        {
             let (sync, extra) = (self.plan.disk.sync, self.draw_millis(4));
             let disk = Disk { latency: Some(SpanRange::new(Span::ZERO, extra)), ..Disk::default() };
             self.record("disk.sync", &SpanRange::new(sync.low, sync.high + extra));
             self.add_fault(
                 "disk",
-                Fault { nodes: all_nodes(), disk: Some(disk), ..Fault::default() },
+                Fault { nodes: Some(nodes), disk: Some(disk), ..Fault::default() },
             );
         }
+    }
+
+    fn unspared_nodes(&self) -> Option<Target> {
+        if self.plan.budget.spared_kinds().is_empty() {
+            return all_nodes();
+        }
+        let roster = Roster::new(&self.plan.cluster, &[]);
+        let kinds = roster.kinds().filter(|kind| !self.plan.budget.spares(kind));
+        let kinds: Vec<String> = kinds.map(String::from).collect();
+        (!kinds.is_empty()).then_some(Target::Many(kinds))
     }
 
     /// Adds a fault that lasts for the whole storm.
