@@ -11,6 +11,7 @@ mod keep;
 mod limits;
 mod maelstrom;
 mod needs;
+mod operations;
 mod scaffold;
 mod signals;
 mod test_templates;
@@ -46,8 +47,8 @@ fn container_trials() -> impl IntoIterator<Item = Trial> {
     ]
 }
 
-fn main() -> ExitCode {
-    let untraced = trials![
+fn untraced_trials() -> impl Iterator<Item = Trial> {
+    trials![
         compose::services_are_translated_and_other_keys_are_listed,
         compose::variables_are_interpolated,
         compose::services_are_renamed_only_if_their_names_are_ambiguous,
@@ -60,10 +61,15 @@ fn main() -> ExitCode {
         compose::errors_in_scenario_keys_point_to_the_compose_file,
         limits::oversized_compose_project_is_one_error_with_its_line,
         limits::large_environments_are_merged,
+        operations::bad_declaration_is_one_error_with_its_line,
         needs::another_version_in_the_cache_is_not_used,
         needs::missing_software_is_exit_2_with_the_command_that_doctor_prints,
         needs::patterns_skip_missing_software_and_all_skips_slow_scenarios,
-    ];
+    ]
+    .into_iter()
+}
+
+fn main() -> ExitCode {
     let traced = trials![
         compose::translated_scenario_runs_with_faults,
         compose::project_runs_its_images_in_the_order_of_its_dependencies,
@@ -107,12 +113,21 @@ fn main() -> ExitCode {
         maelstrom::maelstrom_test_writes_reproducible_scenario,
         needs::own_installation_is_used_and_repro_follows_it,
         needs::plain_doctor_lists_absent_servers_and_succeeds,
+        operations::lost_update_is_found_and_the_fix_passes,
+        operations::double_charge_is_found_and_the_fix_passes,
+        operations::repeated_creation_is_found_in_a_list_and_by_its_result,
+        operations::acknowledged_order_is_read_back_after_a_triggered_crash,
+        operations::failure_shrinks_to_few_operations_with_simple_arguments,
+        operations::open_settings_vary_and_failing_operations_are_listed,
+        operations::final_check_reads_the_history,
+        operations::wrong_requests_and_pointers_never_pass,
+        operations::generated_client_passes_and_finds_a_bad_compaction,
         scaffold::new_command_generates_runnable_scenario_for_program,
     ];
     #[expect(clippy::disallowed_methods, reason = "configures the tests, not a run")]
     let required = std::env::var_os("SQUALL_REQUIRE_TRACING").is_some_and(|value| value == "1");
     let skip = !required && is_tracing_forbidden();
     let traced = traced.into_iter().chain(container_trials());
-    let trials = untraced.into_iter().chain(traced.map(|trial| trial.with_ignored_flag(skip)));
+    let trials = untraced_trials().chain(traced.map(|trial| trial.with_ignored_flag(skip)));
     libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
 }

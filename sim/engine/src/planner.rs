@@ -82,16 +82,21 @@ impl<'a> Planner<'a> {
         is_log_scale: bool,
         adjust: &mut dyn FnMut(&mut Chaos),
     ) -> Result<Plan, ScenarioError> {
-        let (mut scenario, config, varied) = match &self.fixed {
+        let mut varied_document = None;
+        let (mut scenario, config, mut varied) = match &self.fixed {
             Some((scenario, config)) => (scenario.clone(), config.clone(), Vec::new()),
             None => {
-                let mut document = self.document.clone();
+                let document = varied_document.insert(self.document.clone());
                 let varied = document.vary_on_scale(seed, is_log_scale)?;
-                let (scenario, config) = self.subject.typed(&document)?;
+                let (scenario, config) = self.subject.typed(document)?;
                 (scenario, config, varied)
             }
         };
         adjust(&mut scenario.chaos);
+        if let Some(operations) = self.subject.declared_operations() {
+            let document = varied_document.as_ref().unwrap_or(&self.document);
+            varied.extend(operations.vary(document, &config, seed, &mut scenario));
+        }
         add_read_only_phases(&mut scenario, &self.facts);
         let checks = &mut scenario.checks;
         for limit in [&mut checks.final_reads, &mut checks.recovers_within].into_iter().flatten() {

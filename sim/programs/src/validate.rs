@@ -234,7 +234,7 @@ fn validate_client_kind(scenario: &Scenario, config: &Config) -> Result<(), Inva
 
 fn validate_operations(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
     let Some(client) = client::for_kind(config.client) else { return Ok(()) };
-    if scenario.cluster.clients == 0 {
+    if scenario.cluster.clients == 0 || !config.operations.is_empty() {
         return Ok(());
     }
     let workload = &scenario.workload;

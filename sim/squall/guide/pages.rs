@@ -48,6 +48,7 @@ pages! {
         compose "compose": "Compose projects and Antithesis test templates"
         external_services "external-services": "mocks of external APIs, certificates and the date"
         servers "servers": "shipped scenarios for real servers, and how the models compare"
+        operations "operations": "your own operations: HTTP requests or functions of a client"
         workloads "workloads": "client programs and the operations that they get"
         linux "linux": "what a program experiences: crashes, disks, TCP and limits"
         program_faults "program-faults": "damaged files, exhausted resources and stalled threads"

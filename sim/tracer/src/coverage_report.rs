@@ -34,6 +34,8 @@ pub struct CoveredBlock {
     pub end: [u32; 2],
     /// The number of Go statements.
     pub statements: u32,
+    /// The number of lines of the function that begins with this block, or 0.
+    pub function_lines: u32,
     /// Whether this is the space between two statements.
     pub is_gap: bool,
     /// Whether this is a comment, or code that the preprocessor has removed.

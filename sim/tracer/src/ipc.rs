@@ -255,6 +255,9 @@ pub enum Input {
     /// Makes everything on the node's disk durable at once.
     #[doc(hidden)]
     SyncDisk,
+    /// Closes the standard input of a command once all its bytes are in the pipe.
+    #[doc(hidden)]
+    CloseStdin(JobId),
 }
 
 /// The configuration with which a node boots.

@@ -33,6 +33,8 @@ func TestProfileEqualsThatOfNativeRun(t *testing.T) {
 		"never reached: 2 of 3 error paths",
 		" main.go:17: if err != nil {",
 		" parse/parse.go:15: if port > 65535 {",
+		"never entered: 1 function",
+		" parse/parse.go:22: func Format(port int) string",
 	} {
 		if !strings.Contains(summary, line) {
 			t.Errorf("no %q in\n%s", line, summary)

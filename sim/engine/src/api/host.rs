@@ -135,6 +135,23 @@ pub trait Host<P: Protocol> {
         P::adapt_operation(config, operation, client, history)
     }
 
+    /// Returns the final reads that the configuration adds to those of the model.
+    #[doc(hidden)]
+    fn extra_final_reads(&self, _: &HistoryOf<P>) -> Vec<<P::Model as Model>::Operation> {
+        Vec::new()
+    }
+
+    /// Adjusts a final read or a recovery probe, given its client and its index in the history.
+    #[doc(hidden)]
+    fn adapt_final_operation(
+        &self,
+        operation: <P::Model as Model>::Operation,
+        _client: u32,
+        _index: usize,
+    ) -> <P::Model as Model>::Operation {
+        operation
+    }
+
     /// Returns the last error that a client of real programs received.
     #[doc(hidden)]
     fn last_error(&self) -> Option<String> {

@@ -7,6 +7,11 @@ use squall_check::Model;
 
 type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
 
+/// The class of the operations that a healthy cluster may refuse. It must recover only if the
+/// history has no other class, and only failed probes count against it.
+#[doc(hidden)]
+pub const REFUSABLE_CLASS: &str = "operation";
+
 /// The hooks that implement `checks.wait_for_ready` and `checks.recovers_within`.
 pub struct Processes<P: Protocol> {
     pub(crate) is_starting: fn(&P::Node) -> bool,

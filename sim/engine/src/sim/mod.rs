@@ -182,7 +182,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             slow_send_path: model.is_some() || core.sends.is_some(),
             model,
             monitors: checks::monitors::Monitors::new(host.properties(&config), &mut core),
-            operations: clients::Operations::new(&core.plan),
+            operations: clients::Operations::new(&core.plan, &config),
             sessions: sessions::Sessions::new(
                 core.plan.network.stream,
                 core.plan.network.idle_timeout().filter(|_| !Self::HAS_MACHINES),

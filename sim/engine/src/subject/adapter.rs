@@ -162,6 +162,9 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
         let config: P::Config = document.config()?;
         let mut info = self.facts();
         info.roles.extend(P::configured_roles(&config));
+        if let Some(kinds) = P::configured_operations(&config) {
+            (info.model, info.operations) = ("config.operations", kinds);
+        }
         crate::config::scenario::validate(document, &scenario, &info)?;
         if !matches!(P::LINKS, Links::Stream) {
             check_connectionless(document, &scenario)?;
@@ -192,6 +195,9 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
     fn check(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
         let (mut info, config) = (self.facts(), parse_config::<P>(plan));
         info.roles.extend(config.iter().flat_map(P::configured_roles));
+        if let Some(kinds) = config.as_ref().ok().and_then(P::configured_operations) {
+            (info.model, info.operations) = ("config.operations", kinds);
+        }
         crate::config::scenario::validate_plan(name, plan, &info)?;
         if !matches!(P::LINKS, Links::Stream) {
             check_connectionless(&Document::without_text(name), &plan.as_scenario())?;

@@ -3,6 +3,7 @@
 
 mod adapter;
 mod capabilities;
+mod declared;
 mod options;
 mod search;
 mod thread_delays;
@@ -11,6 +12,7 @@ mod validate;
 pub use crate::planner::Planner;
 pub use adapter::ProtocolSubject;
 pub use capabilities::Capabilities;
+pub use declared::{DeclaredOperations, declared_name};
 pub use options::{Decisions, OutputPaths, Report, RunOptions, RunOutput};
 pub use search::Stalls;
 pub use thread_delays::{DelayScript, ThreadDelay};
@@ -211,6 +213,12 @@ pub trait Subject: Send + Sync {
     #[doc(hidden)]
     fn enable_stalls(&self, plan: &mut Plan, kind: &str, stalls: Stalls) -> bool {
         self.capabilities().external_processes && search::enable_stalls(plan, kind, stalls)
+    }
+
+    /// Returns the interpreter of declared operations, if the protocol's scenarios can have them.
+    #[doc(hidden)]
+    fn declared_operations(&self) -> Option<&dyn DeclaredOperations> {
+        None
     }
 
     /// Returns the commands that a run of `plan` starts. Most protocols start none.

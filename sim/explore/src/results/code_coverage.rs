@@ -44,6 +44,9 @@ pub struct Block {
     pub end: [u32; 2],
     /// The number of Go statements.
     pub statements: u32,
+    /// The number of lines of the function that begins with this block, or 0.
+    #[serde(default)]
+    pub function_lines: u32,
     /// Whether this is the space between two statements.
     pub is_gap: bool,
     /// Whether this is a comment, or code that the preprocessor has removed.
@@ -68,6 +71,7 @@ impl SourceFile {
             if is_same {
                 kept.runs = combine_runs(kept.runs, block.runs);
                 kept.statements = kept.statements.max(block.statements);
+                kept.function_lines = kept.function_lines.max(block.function_lines);
                 kept.is_confirmed |= block.is_confirmed;
                 kept.is_gap &= block.is_gap;
                 kept.is_skipped &= block.is_skipped;

@@ -6,6 +6,7 @@
 
 mod candidate;
 mod changes;
+mod declared;
 mod duration;
 mod gaps;
 mod limits;

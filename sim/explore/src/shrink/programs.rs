@@ -21,6 +21,9 @@ use squall_engine::violation_class::ViolationClass;
 
 /// Maximum number of runs in a search.
 const RUNS_MAX: u64 = 200;
+/// The factor on [`RUNS_MAX`] and [`CHUNKS_MAX`] for declared operations, whose failures seldom
+/// name the operations that caused them.
+const DECLARED_EFFORT: u8 = 3;
 /// The time kept after the violation during the search, since a candidate may fail a little later.
 const MARGIN: Span = Span::secs(1);
 /// Maximum number of chunks to split the operations into, until the other passes have run.
@@ -32,7 +35,8 @@ pub(super) const ORIGINAL_DURATION_KEY: &str = "original_duration";
 
 impl Shrinker<'_, '_> {
     pub(super) fn run_program_passes(&mut self) {
-        self.limits.runs = self.limits.runs.min(RUNS_MAX);
+        let effort = if self.has_declared_operations() { DECLARED_EFFORT } else { 1 };
+        self.limits.runs = self.limits.runs.min(RUNS_MAX * u64::from(effort));
         if self.class == ViolationClass::Load {
             return self.shrink_faults_only();
         }
@@ -53,7 +57,8 @@ impl Shrinker<'_, '_> {
         self.trigger_faults_earlier();
         self.cut_run(MARGIN);
         self.close_gaps();
-        self.remove_operation_chunks();
+        self.remove_operations_by_name();
+        self.remove_operation_chunks(CHUNKS_MAX * usize::from(effort));
         self.minimise_test_commands();
         self.try_constant_network();
         self.close_gaps();
@@ -66,6 +71,7 @@ impl Shrinker<'_, '_> {
         while before.as_ref() != Some(&self.best) {
             before = Some(self.best.clone());
             PlanList::ALL.into_iter().for_each(|list| self.remove_single_items(list));
+            self.simplify_arguments();
         }
         self.limit_reached = self.should_stop();
     }
@@ -214,11 +220,11 @@ impl Shrinker<'_, '_> {
 
     /// Removes ever smaller chunks of operations. A chunk is a period of time across all clients,
     /// so that it tends to hold both an operation and the one that undoes it.
-    fn remove_operation_chunks(&mut self) {
+    fn remove_operation_chunks(&mut self, chunks_max: usize) {
         self.current_pass = "operations";
         let count = |plan: &Plan| PlanList::Operations.len(plan);
         let mut size = count(&self.best).div_ceil(2);
-        while size > 0 && count(&self.best).div_ceil(size) <= CHUNKS_MAX {
+        while size > 0 && count(&self.best).div_ceil(size) <= chunks_max {
             let mut first = 0;
             while first < count(&self.best) && !self.should_stop() {
                 if !self.try_without_reseeding(without_chunk(&self.best, first, size)) {

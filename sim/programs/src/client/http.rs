@@ -46,16 +46,16 @@ fn outcome_of_status(response: &Response) -> Outcome {
 }
 
 #[derive(Default)]
-pub(super) struct Response {
-    pub(super) status: u16,
-    pub(super) body: Vec<u8>,
+pub(crate) struct Response {
+    pub(crate) status: u16,
+    pub(crate) body: Vec<u8>,
     /// The length of the whole response in bytes, including headers and chunk framing.
-    length: usize,
-    is_persistent: bool,
+    pub(crate) length: usize,
+    pub(crate) is_persistent: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum ParseError {
+pub(crate) enum ParseError {
     Incomplete,
     /// The response is invalid. The text describes the expected input.
     Malformed(&'static str),
@@ -95,7 +95,7 @@ pub(super) fn parse_response(received: &[u8]) -> Result<Response, ParseError> {
     parse(received, false)
 }
 
-fn parse(received: &[u8], is_closed: bool) -> Result<Response, ParseError> {
+pub(crate) fn parse(received: &[u8], is_closed: bool) -> Result<Response, ParseError> {
     let (mut decoder, mut rest) = (Decoder::for_responses(), received);
     let mut response = Response::default();
     loop {

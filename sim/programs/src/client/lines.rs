@@ -4,10 +4,10 @@
 //! and `"unknown"` if it may have had one.
 
 use super::Outcome;
-use crate::server::{Answer, Message, Operation, Service};
+use crate::server::{Answer, Message, Operation, Service, Shared};
 use serde_json::{Map, Value, json};
 use squall::models::{LockAnswer, LockOp, SetAnswer, SetOp};
-use squall::prelude::{KvAnswer, KvOp, Model, Reply};
+use squall::prelude::{KvAnswer, KvOp, Model, Reply, Request};
 
 /// A model whose operations can be sent to client programs.
 pub(crate) trait LineModel: Model + Sized {
@@ -16,13 +16,22 @@ pub(crate) trait LineModel: Model + Sized {
     /// Decodes the `ok` field of a response. The error describes the expected value.
     fn decode(operation: &Self::Operation, ok: &Value) -> Result<Self::Answer, &'static str>;
 
+    /// Returns the outcome that the client gets, given that of one attempt.
+    fn end_attempt(
+        _: &Shared,
+        _: &Request<Self>,
+        outcome: Outcome<Self::Answer>,
+    ) -> Outcome<Self::Answer> {
+        outcome
+    }
+
     /// Returns the message that carries a reply to its client.
     fn message(reply: Reply<Self>) -> Message;
 }
 
 impl LineModel for Service {
     fn request(id: u64, operation: &Operation) -> String {
-        encode_request(id, operation)
+        encode_request(id, operation).to_string()
     }
 
     fn decode(operation: &Operation, ok: &Value) -> Result<Answer, &'static str> {
@@ -34,8 +43,8 @@ impl LineModel for Service {
     }
 }
 
-fn encode_request(id: u64, operation: &Operation) -> String {
-    let line = match *operation {
+pub(crate) fn encode_request(id: u64, operation: &Operation) -> Value {
+    match *operation {
         Operation::Key(KvOp::Read { key }) => {
             json!({ "id": id, "op": "read", "key": key.to_string() })
         }
@@ -59,8 +68,7 @@ fn encode_request(id: u64, operation: &Operation) -> String {
         Operation::Lock(LockOp::Release(owner)) => {
             json!({ "id": id, "op": "release", "owner": owner })
         }
-    };
-    line.to_string()
+    }
 }
 
 /// The classification of a line that a client program printed.

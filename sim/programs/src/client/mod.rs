@@ -3,7 +3,7 @@
 //! To add a client, implement [`BuiltInClient`] in a new file and register it in [`for_kind`].
 
 mod etcd;
-mod http;
+pub(crate) mod http;
 mod lines;
 mod redis;
 
@@ -11,7 +11,8 @@ use crate::config::Client;
 use crate::server::{Answer, Operation};
 
 pub(crate) use lines::{
-    Line, LineModel, check_acknowledgement, is_incomplete, parse as parse_line, whole_number,
+    Line, LineModel, check_acknowledgement, encode_request, is_incomplete, parse as parse_line,
+    whole_number,
 };
 
 /// The outcome of an operation, as decoded from the server's response.

@@ -88,6 +88,10 @@ pub struct FinalCheck {
     /// How long the command may take. Default: 60s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within: Option<NonZeroSpan>,
+    /// Whether the check waits for the end of the workload, and gets the history of
+    /// `config.operations` as JSON on its standard input.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub history: bool,
 }
 
 /// Returns the name of a node's kind. Spare nodes, which can join the cluster later, have the last

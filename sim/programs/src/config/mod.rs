@@ -4,6 +4,7 @@
 mod code_points;
 mod commands;
 pub(crate) mod environment;
+mod operations;
 mod program;
 mod ready;
 pub(crate) mod released;
@@ -11,9 +12,11 @@ pub(crate) mod released;
 pub use code_points::CodePoints;
 pub use commands::{Driver, FinalCheck, Restart, Setup, Start};
 pub(crate) use commands::{initial_nodes_of, kind_of, select_nodes};
+pub(crate) use operations::{Argument, Declaration, Declarations};
 pub(crate) use program::{Program, Shutdown, parse_signal};
 pub(crate) use ready::Ready;
 
+use crate::needs::Need;
 use crate::workloads::Workload;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -29,22 +32,65 @@ pub(crate) const DEFAULT_TCP_TIMEOUT: Span = Span::secs(924);
 /// Linux's default for `vm.dirty_expire_centisecs`.
 const DEFAULT_WRITEBACK: Span = Span::secs(30);
 
-/// The decoded `[config]` table. [`released::Config`] documents the keys.
-#[derive(Clone, Debug, Default)]
+/// The `[config]` table.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
 pub(crate) struct Config {
+    /// The client that turns operations into requests, and responses into results for the history.
     pub(crate) client: Client,
+    /// The kind of node that clients send requests to. Default: the only kind. If there are
+    /// several, the kind named after `client` (`redis` or `etcd`).
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) asks: Option<String>,
+    /// The port that clients connect to. Default: 6379 for `redis`, 2379 for `etcd` and 80 for
+    /// `http`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) port: Option<u16>,
+    /// The workload of `lines` clients, or the model of `operations`. Default: the register, set
+    /// and lock operations that `workload.mix` selects.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) workload: Option<Workload>,
+    /// The operations that clients invoke, by name. They replace the workload's own.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) operations: Declarations,
+    /// When the run's clock starts. With `ready`, the workload and the faults wait until all
+    /// programs are ready and `setup` has run.
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) start: Start,
+    /// The scheduling policy: which thread runs next if several are runnable.
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) threads: Threads,
+    /// The filesystem model, which decides what a sync makes durable.
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) filesystem: Filesystem,
+    /// The age at which unsynced changes are written back and become durable, or `false` for
+    /// never. Default: 30s.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) writeback: Option<TimeLimit>,
+    /// How long TCP retransmits unacknowledged data before the connection fails. Default:
+    /// `network.stream.session_timeout` if the scenario sets it, and otherwise 924s, as on Linux.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) tcp_timeout: Option<NonZeroSpan>,
+    /// A directory that receives each node's files and output when the run is over.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) keep: Option<String>,
+    /// The software that the scenario needs, by name. `{needs.NAME}` is its directory.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) needs: BTreeMap<String, Need>,
+    /// Marks the scenario as slow to run. The scenario selector `all` skips slow scenarios.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) slow: bool,
+    /// The program settings for each kind of node. If `cluster.nodes` is a number, the only kind is
+    /// `node`.
     pub(crate) programs: BTreeMap<String, Program>,
+    /// Commands that run once, in order, when all programs are ready.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) setup: Vec<Setup>,
+    /// Commands that run while faults are injected, and must exit with status 0.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) drivers: Vec<Driver>,
+    /// Commands that run in order after the faults have ended, and must exit with status 0.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) final_checks: Vec<FinalCheck>,
 }
 
@@ -60,7 +106,8 @@ pub enum Client {
     Redis,
     /// The JSON gateway of etcd, version 3.
     Etcd,
-    /// Each read sends `GET /`, and succeeds if the status is from 200 to 399.
+    /// The requests of `operations`. Without those, each read sends `GET /`, and succeeds if the
+    /// status is from 200 to 399.
     Http,
     /// A client program, which reads each operation as a JSON line from standard input and prints
     /// the result as a JSON line.

@@ -19,65 +19,54 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::mem::take;
 
-/// The name of the role whose `since` holds the keys that [`Program`] and [`Ready`] lack.
+/// The name of the role whose `since` holds the keys that [`Program`] and [`Ready`] lack, and of
+/// the entry of `needs` whose `has` holds `operations`.
 const CARRIER: &str = "\0keys";
 
 /// The `[config]` table.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
+///
+/// The key `operations` has no field, and is stored in one reserved entry of `needs`. To keep it,
+/// insert into that map rather than replace it.
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Config {
     /// The client that turns operations into requests, and responses into results for the history.
     pub client: Client,
     /// The kind of node that clients send requests to. Default: the only kind. If there are
     /// several, the kind named after `client` (`redis` or `etcd`).
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub asks: Option<String>,
     /// The port that clients connect to. Default: 6379 for `redis`, 2379 for `etcd` and 80 for
     /// `http`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
     /// The workload that `lines` clients run. Default: the register, set and lock operations that
     /// `workload.mix` selects.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub workload: Option<Workload>,
     /// When the run's clock starts. With `ready`, the workload and the faults wait until all
     /// programs are ready and `setup` has run.
-    #[serde(skip_serializing_if = "is_default")]
     pub start: Start,
     /// The scheduling policy: which thread runs next if several are runnable.
-    #[serde(skip_serializing_if = "is_default")]
     pub threads: Threads,
     /// The filesystem model, which decides what a sync makes durable.
-    #[serde(skip_serializing_if = "is_default")]
     pub filesystem: Filesystem,
     /// The age at which unsynced changes are written back and become durable, or `false` for
     /// never. Default: 30s.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub writeback: Option<TimeLimit>,
     /// How long TCP retransmits unacknowledged data before the connection fails. Default:
     /// `network.stream.session_timeout` if the scenario sets it, and otherwise 924s, as on Linux.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub tcp_timeout: Option<NonZeroSpan>,
     /// A directory that receives each node's files and output when the run is over.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub keep: Option<String>,
     /// The software that the scenario needs, by name. `{needs.NAME}` is its directory.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub needs: BTreeMap<String, Need>,
     /// Marks the scenario as slow to run. The scenario selector `all` skips slow scenarios.
-    #[serde(skip_serializing_if = "is_default")]
     pub slow: bool,
     /// The program settings for each kind of node. If `cluster.nodes` is a number, the only kind is
     /// `node`.
     pub programs: BTreeMap<String, Program>,
     /// Commands that run once, in order, when all programs are ready.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<Setup>,
     /// Commands that run while faults are injected, and must exit with status 0.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drivers: Vec<Driver>,
     /// Commands that run in order after the faults have ended, and must exit with status 0.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub final_checks: Vec<FinalCheck>,
 }
 
@@ -149,9 +138,40 @@ pub struct Ready {
 }
 
 impl Config {
+    fn encode(mut file: super::Config) -> Config {
+        if !file.operations.is_empty() {
+            let has = serde_json::to_string(&file.operations).expect("all keys are strings");
+            file.needs.insert(CARRIER.to_string(), Need { has, ..Need::default() });
+        }
+        let programs = file.programs.into_iter().map(|(kind, it)| (kind, Program::encode(it)));
+        Config {
+            client: file.client,
+            asks: file.asks,
+            port: file.port,
+            workload: file.workload,
+            start: file.start,
+            threads: file.threads,
+            filesystem: file.filesystem,
+            writeback: file.writeback,
+            tcp_timeout: file.tcp_timeout,
+            keep: file.keep,
+            needs: file.needs,
+            slow: file.slow,
+            setup: file.setup,
+            drivers: file.drivers,
+            final_checks: file.final_checks,
+            programs: programs.collect(),
+        }
+    }
+
     pub(crate) fn decode(&self) -> super::Config {
         let programs = self.programs.iter().map(|(kind, it)| (kind.clone(), it.clone().decode()));
+        let mut needs = self.needs.clone();
+        let operations = needs.remove(CARRIER).and_then(|it| serde_json::from_str(&it.has).ok());
         super::Config {
+            operations: operations.unwrap_or_default(),
+            needs,
+            slow: self.slow,
             client: self.client,
             asks: self.asks.clone(),
             port: self.port,
@@ -172,6 +192,34 @@ impl Config {
     /// Returns the kind of node that clients send their requests to, without decoding the programs.
     pub(crate) fn target_kind(&self) -> Option<&str> {
         super::target_kind(self.asks.as_deref(), self.client, &self.programs)
+    }
+}
+
+impl Serialize for Config {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.decode().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Config {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Config, D::Error> {
+        let file = super::Config::deserialize(deserializer)?;
+        if file.needs.contains_key(CARRIER)
+            || file.programs.values().any(|program| program.roles.contains_key(CARRIER))
+        {
+            return Err(D::Error::custom(format!("the name {CARRIER:?} is reserved")));
+        }
+        Ok(Config::encode(file))
+    }
+}
+
+impl JsonSchema for Config {
+    fn schema_name() -> Cow<'static, str> {
+        super::Config::schema_name()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        super::Config::json_schema(generator)
     }
 }
 

@@ -16,6 +16,7 @@ pub(crate) fn collect(run: &Run) {
         let mut blocks = vec![Block::default(); file.blocks.len()];
         for (block, read) in blocks.iter_mut().zip(&file.blocks) {
             (block.start, block.end, block.statements) = (read.start, read.end, read.statements);
+            block.function_lines = read.function_lines;
             (block.is_gap, block.is_skipped) = (read.is_gap, read.is_skipped);
             (block.runs, block.is_confirmed) = (read.is_reached.into(), read.is_confirmed);
         }

@@ -133,6 +133,19 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
         P::complete_operation(&self.shared, operation)
     }
 
+    fn extra_final_reads(&self, history: &HistoryOf<P>) -> Vec<OperationOf<P>> {
+        P::extra_final_reads(&self.shared, history)
+    }
+
+    fn adapt_final_operation(
+        &self,
+        operation: OperationOf<P>,
+        client: u32,
+        index: usize,
+    ) -> OperationOf<P> {
+        P::adapt_final_operation(&self.shared, operation, client, index)
+    }
+
     fn last_error(&self) -> Option<String> {
         P::take_last_error(&self.shared)
     }

@@ -22,7 +22,8 @@ pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
 
     const STDOUT: StdoutUse;
 
-    /// The [`Subject`] to delegate to when a scenario or plan sets `config.workload`.
+    /// The [`Subject`] to delegate to when a scenario or plan sets `config.workload` or
+    /// `config.operations`.
     const WORKLOAD_SUBJECT: Option<&'static dyn Subject> = None;
 
     /// Converts this protocol's configuration to that of the `programs` protocol.
@@ -69,6 +70,21 @@ pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
     /// Turns a generated placeholder operation into the operation that the client sends.
     /// `ProgramHost` calls this instead of [`Protocol::adapt_operation`].
     fn complete_operation(_: &Self::Shared, operation: OperationOf<Self>) -> OperationOf<Self> {
+        operation
+    }
+
+    /// Implements `Host::extra_final_reads`.
+    fn extra_final_reads(_: &Self::Shared, _: &HistoryOf<Self>) -> Vec<OperationOf<Self>> {
+        Vec::new()
+    }
+
+    /// Implements `Host::adapt_final_operation`.
+    fn adapt_final_operation(
+        _: &Self::Shared,
+        operation: OperationOf<Self>,
+        _client: u32,
+        _index: usize,
+    ) -> OperationOf<Self> {
         operation
     }
 

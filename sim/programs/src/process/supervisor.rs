@@ -403,9 +403,15 @@ impl Supervisor {
         while self.is_ready {
             let Some((index, timeout)) = run.cluster().start_next(self.node) else { return };
             let words = run.cluster().assignment(index).words.clone();
-            let id = self.spawn(run, &words, false);
+            let reads_history = run.cluster().assignment(index).reads_history;
+            let id = self.spawn(run, &words, reads_history);
             if let Some(Input::Spawn(_, command)) = self.inputs.last_mut() {
                 run.cluster().assignment(index).configure(command);
+            }
+            if reads_history {
+                let declared = run.cluster().declared.clone();
+                let history = declared.map(|it| it.take_history()).unwrap_or_default();
+                self.inputs.extend([Input::Stdin(id, history.into_bytes()), Input::CloseStdin(id)]);
             }
             let source = run.cluster().assignment(index).source();
             run.health().requests.sources.extend(source.map(|source| (id, source)));

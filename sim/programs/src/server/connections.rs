@@ -1,11 +1,13 @@
 //! The TCP connections between built-in clients and one node.
 
-use super::responses::{respond, sender};
+use super::responses::respond;
 use super::{Operation, Program, Service, Shared};
 use crate::address::{address_of, connection_id, connection_owner};
+use crate::client::http::{self, ParseError};
 use crate::client::{BuiltInClient, Outcome};
 use crate::preview;
 use crate::process::Process;
+use crate::workloads::{DeclaredWorkload, WorkloadModel};
 use squall::prelude::{Context, NodeId, Process as ClientProcess, Request};
 use squall::sorted::VecMap;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input};
@@ -24,6 +26,8 @@ struct Connection {
     is_established: bool,
     /// Requests without a response, oldest first.
     pending: VecDeque<Request<Service>>,
+    /// The declared operation that awaits a response. Such operations are never pipelined.
+    declared: Option<Request<WorkloadModel>>,
     /// The start of a response whose remaining bytes have not arrived yet.
     received: Vec<u8>,
     last_answered: Option<Operation>,
@@ -58,23 +62,52 @@ impl Connections {
             respond::<Service>(cx, &request, Outcome::Refused);
             return inputs;
         };
-        // A client whose request has timed out on a dropped connection opens a new one.
-        if let Some(id) = self.ids.get(&request.process).copied()
-            && self.open.get(&id).is_some_and(|it| it.is_dropped && !it.pending.is_empty())
+        let (id, connection) = self.connect(request.process, shared, &mut inputs);
+        connection.pending.push_back(request);
+        inputs.push(Input::Client(id, ClientAction::Send(bytes)));
+        inputs
+    }
+
+    /// Like [`Connections::send`], for the HTTP request of a declared operation.
+    pub(super) fn send_declared(
+        &mut self,
+        request: &Request<WorkloadModel>,
+        bytes: Vec<u8>,
+        shared: &Shared,
+    ) -> Vec<Input> {
+        let mut inputs = Vec::new();
+        let (id, connection) = self.connect(request.process, shared, &mut inputs);
+        connection.declared = Some(request.clone());
+        inputs.push(Input::Client(id, ClientAction::Send(bytes)));
+        inputs
+    }
+
+    /// Returns the connection for the next request of `process`, and adds the inputs that open it.
+    fn connect(
+        &mut self,
+        process: ClientProcess,
+        shared: &Shared,
+        inputs: &mut Vec<Input>,
+    ) -> (ClientId, &mut Connection) {
+        // A client opens a new connection after the timeout of a declared operation, or of any
+        // request on a dropped connection.
+        let is_abandoned =
+            |it: &Connection| it.declared.is_some() || it.is_dropped && !it.pending.is_empty();
+        if let Some(id) = self.ids.get(&process).copied()
+            && self.open.get(&id).is_some_and(is_abandoned)
         {
-            self.ids.remove(&request.process);
+            self.ids.remove(&process);
             self.open.remove(&id);
             inputs.push(Input::Client(id, ClientAction::Reset));
         }
-        let id = *self.ids.entry(request.process).or_insert_with(|| {
-            let id = connection_id(sender::<Service>(&request), shared.next_connection_number());
-            let from = address_of(sender::<Service>(&request));
+        let id = *self.ids.entry(process).or_insert_with(|| {
+            let client = NodeId::client(process.client - 1);
+            let id = connection_id(client, shared.next_connection_number());
+            let from = address_of(client);
             inputs.push(Input::Client(id, ClientAction::Connect { from, port: self.port }));
             id
         });
-        self.open.entry(id).or_default().pending.push_back(request);
-        inputs.push(Input::Client(id, ClientAction::Send(bytes)));
-        inputs
+        (id, self.open.entry(id).or_default())
     }
 
     /// Removes the connections of `client`, and returns the tracer inputs that reset them.
@@ -138,6 +171,9 @@ impl Connection {
         process: &Process,
         shared: &Shared,
     ) {
+        if let Some(declared) = &shared.declared {
+            return self.deliver_declared(cx, declared, process, shared);
+        }
         while let Some(request) = self.pending.front()
             && let Some((length, outcome)) = self.decode(client, request.operation())
         {
@@ -159,6 +195,42 @@ impl Connection {
             self.received.drain(..length);
             self.pending.pop_front();
         }
+    }
+
+    fn deliver_declared(
+        &mut self,
+        cx: &mut Context<'_, Program>,
+        declared: &DeclaredWorkload,
+        process: &Process,
+        shared: &Shared,
+    ) {
+        let Some(request) = &self.declared else {
+            // Bytes that no request awaits must not answer the next one.
+            self.is_closing = true;
+            return;
+        };
+        let outcome = match http::parse(&self.received, self.is_closed) {
+            Ok(response) => {
+                self.is_closing |= !response.is_persistent || response.length < self.received.len();
+                declared.decode_http(request, &response)
+            }
+            Err(ParseError::Malformed(expected)) => Outcome::Malformed(expected),
+            Err(ParseError::Incomplete) if !self.is_closed => return,
+            Err(ParseError::Incomplete) if self.is_established => Outcome::Unknown,
+            Err(ParseError::Incomplete) => Outcome::RetryElsewhere,
+        };
+        let response = std::mem::take(&mut self.received);
+        if !response.is_empty() {
+            shared.errors.record(process, &outcome, &response);
+        }
+        if let Outcome::Malformed(expected) = outcome {
+            let (operation, response) = (request.operation(), preview::describe(&response));
+            let expected = expected.replace("`ok`", "its `result`");
+            let problem = format!("answered `{operation}` with `{response}`; expected {expected}");
+            process.reject_response(problem, !declared.has_succeeded(request));
+        }
+        respond::<WorkloadModel>(cx, request, declared.end_attempt(request, outcome));
+        self.declared = None;
     }
 
     fn decode(

@@ -6,6 +6,7 @@ use crate::client::{Line, LineModel, Outcome, is_incomplete, parse_line};
 use crate::preview;
 use crate::process::{OutputLine, Process};
 use crate::workloads::WorkloadModel;
+use crate::workloads::declared::{Args, call_of};
 use squall::prelude::{Context, Request};
 use squall::sorted::VecMap;
 
@@ -40,6 +41,15 @@ pub(super) struct PendingRequests<M: LineModel> {
 impl<M: LineModel> Default for PendingRequests<M> {
     fn default() -> Self {
         PendingRequests { pending: VecMap::new(), last_id: 0 }
+    }
+}
+
+impl PendingRequests<WorkloadModel> {
+    /// Like [`PendingRequests::add`], for a declared operation with these arguments.
+    pub(super) fn add_declared(&mut self, request: &Request<WorkloadModel>, args: Args) -> String {
+        self.last_id += 1;
+        self.pending.insert(self.last_id, request.clone());
+        call_of(request).to_line(self.last_id, args)
     }
 }
 
@@ -81,7 +91,7 @@ impl<M: LineModel> PendingRequests<M> {
                 Line::Response(id, outcome) => {
                     shared.errors.record(process, &outcome, text.as_bytes());
                     let request = self.pending.remove(&id).expect("the parser found it pending");
-                    respond::<M>(cx, &request, outcome);
+                    respond::<M>(cx, &request, M::end_attempt(shared, &request, outcome));
                 }
                 Line::Unsolicited(expected) => {
                     let text = preview::shorten(text);

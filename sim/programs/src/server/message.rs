@@ -100,6 +100,15 @@ impl Message {
         self.packets().iter().map(|packet| headers + packet.payload().len() as u64).sum()
     }
 
+    /// Returns the name of the declared operation that this message requests or acknowledges.
+    pub(super) fn operation_name(&self) -> Option<&str> {
+        match self {
+            Message::Said(Said(Content::Ask(request))) => Some(&request.operation().call()?.name),
+            Message::Said(Said(Content::Answer(reply))) => reply.answer()?.name(),
+            _ => None,
+        }
+    }
+
     pub(super) fn kind(&self) -> &'static str {
         let packets = match self {
             Message::Said(Said(Content::Segments(packets, _))) => packets,

@@ -19,7 +19,7 @@ use crate::host::{CommandPurpose, NEEDS_SUBJECT, OperationOf, ProgramProtocol, R
 use crate::process::{Process, StdoutUse, Timer};
 use crate::subject::ProgramSubject;
 use crate::validate::{self, InvalidSetting};
-use crate::workloads::{self, Generator};
+use crate::workloads::{self, DeclaredWorkload, Generator};
 use crate::{assertions, role_names};
 use responses::ClientErrors;
 use squall::engine::plan::Plan;
@@ -73,6 +73,8 @@ pub(crate) struct Shared {
     connections: Cell<u64>,
     /// The operation generator, if the plan sets `config.workload`.
     pub(crate) generator: Option<Generator>,
+    /// Present if the plan has `config.operations`.
+    pub(crate) declared: Option<Rc<DeclaredWorkload>>,
 }
 
 impl Shared {
@@ -134,7 +136,8 @@ impl Protocol for Programs {
 }
 
 /// A variant of the `programs` protocol. [`Programs`] checks operations against the default
-/// [`Service`] model. The other variant runs scenarios that set `config.workload`.
+/// [`Service`] model. The other variant runs scenarios that set `config.workload` or
+/// `config.operations`.
 pub(crate) trait ServerProtocol: Protocol<Node = Program, Config = Config> {
     /// The [`Subject`] to delegate to when a scenario sets `config.workload`. See
     /// [`ProgramProtocol::WORKLOAD_SUBJECT`].
@@ -144,7 +147,20 @@ pub(crate) trait ServerProtocol: Protocol<Node = Program, Config = Config> {
         draft
     }
 
-    fn with_history_checks(properties: Properties<Self>) -> Properties<Self> {
+    fn read_backs(_: &Shared, _: &HistoryOf<Self>) -> Vec<OperationOf<Self>> {
+        Vec::new()
+    }
+
+    fn complete_final(
+        _: &Shared,
+        operation: OperationOf<Self>,
+        _client: u32,
+        _index: usize,
+    ) -> OperationOf<Self> {
+        operation
+    }
+
+    fn with_history_checks(properties: Properties<Self>, _: Rc<Shared>) -> Properties<Self> {
         properties
     }
 }
@@ -189,6 +205,7 @@ impl<P: ServerProtocol> ProgramProtocol for P {
     fn nested_tables() -> Vec<(&'static str, TableDoc)> {
         vec![
             ("needs.NAME", config_key_docs::<crate::Need>()),
+            ("operations.NAME", config_key_docs::<config::Declaration>()),
             ("programs.KIND", config_key_docs::<config::Program>()),
             ("programs.KIND.limits", config_key_docs::<config::Limits>()),
             ("programs.KIND.ready", config_key_docs::<config::Ready>()),
@@ -201,11 +218,13 @@ impl<P: ServerProtocol> ProgramProtocol for P {
 
     fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
         let config = config.decode();
+        workloads::declared::validate(scenario, &config)?;
         workloads::validate(scenario, &config)?;
         validate::validate(scenario, &config)
     }
 
     fn apply_defaults(document: &Document, scenario: &mut Scenario, config: &mut Config) {
+        workloads::declared::apply_defaults(document, scenario, &config.decode());
         if let Some(workload) = config.workload {
             workloads::apply_defaults(scenario, workload);
         }
@@ -223,10 +242,12 @@ impl<P: ServerProtocol> ProgramProtocol for P {
         let has_direct_hop = config.client == Client::Lines && plan.cluster.client_kind.is_some();
         let generator =
             config.workload.map(|workload| Generator::new(workload, plan.workload.keys));
-        Shared { has_direct_hop, generator, ..Shared::default() }
+        let declared = DeclaredWorkload::new(plan, config.decode()).map(Rc::new);
+        Shared { has_direct_hop, generator, declared, ..Shared::default() }
     }
 
     fn create_node(config: &Config, boot: &Boot, run: Rc<Run>, shared: Rc<Shared>) -> Program {
+        run.cluster().declared.clone_from(&shared.declared);
         Program::new(&config.decode(), boot, run, shared)
     }
 
@@ -252,7 +273,7 @@ impl<P: ServerProtocol> ProgramProtocol for P {
                 node.map_or(Ok(()), |(_, node)| node.process.check_commands(purpose))
             })
         });
-        let properties = P::with_history_checks(properties);
+        let properties = P::with_history_checks(properties, shared.clone());
         let about = "servers do not refuse everything, and serve reads and writes after the faults";
         milestones::with_milestones(properties).always_at_end("serves", about, move |_, history| {
             match shared.errors.first_refusal() {
@@ -275,6 +296,19 @@ impl<P: ServerProtocol> ProgramProtocol for P {
 
     fn complete_operation(shared: &Shared, operation: OperationOf<P>) -> OperationOf<P> {
         P::complete_draft(shared, operation)
+    }
+
+    fn extra_final_reads(shared: &Shared, history: &HistoryOf<P>) -> Vec<OperationOf<P>> {
+        P::read_backs(shared, history)
+    }
+
+    fn adapt_final_operation(
+        shared: &Shared,
+        operation: OperationOf<P>,
+        client: u32,
+        index: usize,
+    ) -> OperationOf<P> {
+        P::complete_final(shared, operation, client, index)
     }
 
     fn take_last_error(shared: &Shared) -> Option<String> {

@@ -10,7 +10,8 @@ use crate::config::{Config, kind_of};
 use crate::host::Run;
 use crate::preview;
 use crate::process::{Process, StdoutUse, Timer};
-use crate::workloads::WorkloadModel;
+use crate::workloads::declared::Attempt;
+use crate::workloads::{DeclaredWorkload, WorkloadModel};
 use squall::engine::digest::FixedHasher;
 use squall::prelude::*;
 use squall_tracer::ipc::{ClientEvent, Connection, Input};
@@ -126,6 +127,9 @@ impl Program {
         cx: &mut Context<'_, Self>,
         request: &Request<WorkloadModel>,
     ) {
+        if let Some(declared) = self.shared.declared.clone() {
+            return self.on_declared_request(cx, request, &declared);
+        }
         let ClientTransport::Lines(requests) = &mut self.clients else {
             return respond::<WorkloadModel>(cx, request, Outcome::Refused);
         };
@@ -134,6 +138,34 @@ impl Program {
         }
         let input = self.process.stdin_line(requests.workload.add(request.clone()));
         self.run(cx, vec![input]);
+    }
+
+    fn on_declared_request(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        request: &Request<WorkloadModel>,
+        declared: &DeclaredWorkload,
+    ) {
+        let needs_stdin = matches!(self.clients, ClientTransport::Lines(_));
+        if self.process.has_ended() || needs_stdin && !self.process.is_running() {
+            return respond::<WorkloadModel>(cx, request, Outcome::RetryElsewhere);
+        }
+        let args = match declared.begin_attempt(request, &mut |note| cx.note(note)) {
+            Attempt::Send(args) => args,
+            Attempt::Refuse => return respond::<WorkloadModel>(cx, request, Outcome::Refused),
+            Attempt::Wait => return,
+        };
+        let inputs = match &mut self.clients {
+            ClientTransport::BuiltIn(connections) => {
+                let bytes = declared.encode_http(request, &args);
+                cx.note(format_args!("sends {}", preview::describe(&bytes)));
+                connections.send_declared(request, bytes, &self.shared)
+            }
+            ClientTransport::Lines(requests) => {
+                vec![self.process.stdin_line(requests.workload.add_declared(request, args))]
+            }
+        };
+        self.run(cx, inputs);
     }
 
     /// Summarizes the node's TCP connections, as in `to redis1:6379, 2 from sentinel1`.
@@ -225,6 +257,9 @@ impl Node for Program {
     }
 
     fn kind(message: &Message) -> Cow<'static, str> {
-        Cow::Borrowed(message.kind())
+        match message.operation_name() {
+            Some(name) => Cow::Owned(format!("{} {name}", message.kind())),
+            None => Cow::Borrowed(message.kind()),
+        }
     }
 }

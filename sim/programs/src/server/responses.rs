@@ -48,7 +48,7 @@ fn describe(server: &str, response: &[u8]) -> String {
 }
 
 /// Returns the client that sent a request.
-pub(super) fn sender<M: Model>(request: &Request<M>) -> NodeId {
+fn sender<M: Model>(request: &Request<M>) -> NodeId {
     NodeId::client(request.process.client - 1)
 }
 

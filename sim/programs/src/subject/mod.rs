@@ -10,6 +10,7 @@ use crate::assertions::Assertions;
 use crate::config::Config;
 use crate::host::{ProgramHost, ProgramProtocol, Run, coverage, dumps, prelude};
 use crate::validate::InvalidSetting;
+use crate::workloads::declared;
 use crate::{doctor, health, image, needs, test_templates, validate_commands};
 use checksums::Checksums;
 use plan_config::{CHECKSUMS_KEY, SplitPlan, TEST_COMMANDS_KEY, declared_needs};
@@ -38,8 +39,8 @@ const STARTUP_EVENTS: u64 = 400;
 /// is simulated in Rust.
 const EVENT_COST: u64 = 25;
 /// The keys of `[config]` that apply to the whole run. A restart fault cannot override them.
-const RUN_KEYS: [&str; 7] =
-    ["needs", "slow", "start", "workload", "setup", "drivers", "final_checks"];
+const RUN_KEYS: [&str; 8] =
+    ["needs", "slow", "start", "workload", "operations", "setup", "drivers", "final_checks"];
 
 /// Runs a protocol on a [`ProgramHost`].
 pub(crate) struct ProgramSubject<P>(pub(crate) ProtocolSubject<P>);
@@ -59,9 +60,9 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
 
     fn typed(&self, document: &Document) -> Result<(Scenario, Value), ScenarioError> {
         if let Some(subject) = P::WORKLOAD_SUBJECT
-            && document.has_key(&["config", "workload"])
+            && ["workload", "operations"].iter().any(|key| document.has_key(&["config", key]))
         {
-            return subject.typed(document);
+            return subject.typed(&declared::with_default_clients(document)?);
         }
         let (mut scenario, untyped) = self.0.typed(document)?;
         let mut config: P::Config = document.config()?;
@@ -97,7 +98,8 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             return Err(plan_error(name, message));
         }
         let scenario = plan.as_scenario();
-        let commands = validate_commands::validate(&scenario, &config, &roster);
+        let commands = validate_commands::validate(&scenario, &config, &roster)
+            .and_then(|()| declared::validate_plan(&plan, &config));
         commands.and(crate::external::validate(&scenario, &config, &roster, true)).map_err(
             |error| plan_error(name, format!("plan.{}: {}", error.path.join("."), error.message)),
         )
@@ -150,6 +152,10 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
 
     fn capabilities(&self) -> Capabilities {
         Capabilities::PROGRAMS
+    }
+
+    fn declared_operations(&self) -> Option<&dyn squall::engine::subject::DeclaredOperations> {
+        Some(&declared::Variation)
     }
 
     fn starts_programs(&self) -> bool {
@@ -269,7 +275,9 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
         }
         run.unmet_needs.borrow().update_outcome(&run.roster, outcome);
         outcome.oversights.extend(run.warnings());
-        outcome.oversights.extend(retry_warning(outcome));
+        if programs.operations.is_empty() {
+            outcome.oversights.extend(retry_warning(outcome));
+        }
         outcome.oversights.extend(run.interleaving().warnings(outcome.ending == Ending::Passed));
         output.thread_delays = std::mem::take(&mut run.interleaving().delays);
         output.core_notes = dumps::report_crash(&run, outcome);
@@ -370,7 +378,8 @@ fn require_installed(needs: Vec<Finding>) -> Result<(), PlanError> {
 }
 
 fn workload_subject<P: ProgramProtocol>(plan: &Plan) -> Option<&'static dyn Subject> {
-    if plan.config["workload"].is_null() { None } else { P::WORKLOAD_SUBJECT }
+    let is_default = plan.config["workload"].is_null() && plan.config["operations"].is_null();
+    if is_default { None } else { P::WORKLOAD_SUBJECT }
 }
 
 /// Validates each configuration that results from applying the overrides of a restart fault.

@@ -3,10 +3,13 @@
 
 use super::model::{ACCOUNTS, Answer, Operation, WorkloadModel};
 use super::{KeyPool, Workload};
+use crate::server::{self, Service};
 use squall::check_histories::{
     BankOp, ContainerOp, CounterOp, GrowingSetOp, ListAppend, LogOp, NextId, Queue, RegisterTxn,
     TransactOp, TransactStep,
 };
+use squall::engine::processes::REFUSABLE_CLASS;
+use squall::models::SetOp;
 use squall::prelude::*;
 use std::cell::RefCell;
 
@@ -16,6 +19,19 @@ const MAX_WRITES_PER_KEY: u32 = 16;
 /// The largest transfer, and the largest addition to the counter.
 const MAX_AMOUNT: u32 = 5;
 
+/// The random choices from which a run's generator makes an operation of its workload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Draft {
+    /// An index into the declared operations, or else into [`WorkloadModel::KINDS`].
+    pub(super) kind: usize,
+    pub(super) seed: u32,
+    /// A value that is unique within the run.
+    pub(super) value: u64,
+    pub(super) client: u32,
+    /// The number of operations that the client has generated before.
+    pub(super) index: u64,
+}
+
 impl Generate for WorkloadModel {
     /// These must be `read` and `write`, in the same order as in `Service::KINDS`. Sweep reports
     /// look up operation names in that list, even for this model.
@@ -24,19 +40,16 @@ impl Generate for WorkloadModel {
     const READS: &'static [&'static str] = &["read"];
     const FINAL_READS: bool = true;
 
-    /// Returns a placeholder transaction with a single read or write. [`Generator::complete`] later
-    /// converts it to an operation of `config.workload`, using its key as a random seed.
     fn generate(kind: usize, source: &mut OperationSource<'_>) -> Operation {
-        let key = Key(source.below(u32::MAX));
-        let step = match kind {
-            0 => TransactStep::Read { key },
-            _ => TransactStep::Write { key, value: source.unique_value() },
-        };
-        Operation::Registers(TransactOp(vec![step]))
+        let (seed, value) = (source.below(u32::MAX), source.unique_value());
+        Operation::Draft(Draft { kind, seed, value, client: source.client, index: source.index })
     }
 
     fn final_reads(operation: &Operation) -> Vec<Operation> {
-        match operation {
+        match operation.modelled() {
+            Operation::Service(inner) => {
+                Service::final_reads(inner).into_iter().map(Operation::Service).collect()
+            }
             Operation::Lists(steps) => {
                 ListAppend::final_reads(steps).into_iter().map(Operation::Lists).collect()
             }
@@ -49,17 +62,16 @@ impl Generate for WorkloadModel {
             Operation::Log(_) => vec![Operation::Log(LogOp::Read(0))],
             Operation::Set(_) => vec![Operation::Set(GrowingSetOp::Read)],
             Operation::Counter(_) => vec![Operation::Counter(CounterOp::Read)],
-            Operation::Ids(_) => Vec::new(),
+            Operation::Ids(_) | Operation::Declared(_) | Operation::Draft(_) => Vec::new(),
         }
     }
 
     fn repeats_final_read(answer: &Answer) -> bool {
-        matches!(answer, Answer::Queue(answer) if Queue::repeats_final_read(answer))
+        matches!(answer.modelled(), Answer::Queue(answer) if Queue::repeats_final_read(answer))
     }
 }
 
-/// Turns the placeholder operations from [`WorkloadModel::generate`] into operations of the
-/// configured workload.
+/// Turns drafts into operations of the configured workload.
 pub(crate) struct Generator {
     workload: Workload,
     pool: RefCell<KeyPool>,
@@ -71,13 +83,8 @@ impl Generator {
         Generator { workload, pool: RefCell::new(pool) }
     }
 
-    pub(super) fn complete(&self, draft: Operation) -> Operation {
-        let Operation::Registers(TransactOp(steps)) = &draft else { return draft };
-        match steps[..] {
-            [TransactStep::Read { key: Key(seed) }] => self.read(seed),
-            [TransactStep::Write { key: Key(seed), value }] => self.write(seed, value),
-            _ => draft,
-        }
+    pub(super) fn complete(&self, draft: Draft) -> Operation {
+        if draft.kind == 0 { self.read(draft.seed) } else { self.write(draft.seed, draft.value) }
     }
 
     fn read(&self, seed: u32) -> Operation {
@@ -118,27 +125,37 @@ impl Operation {
     /// Returns true if the operation counts as a `write` in `workload.mix`. A dequeue counts as a
     /// `read`.
     pub(super) fn writes(&self) -> bool {
-        match self {
+        match self.modelled() {
             Operation::Lists(steps) | Operation::Registers(steps) => first_write(steps).is_some(),
             Operation::Bank(operation) => *operation != BankOp::Balances,
             Operation::Queue(operation) => *operation != ContainerOp::Take,
             Operation::Log(operation) => matches!(operation, LogOp::Append(_)),
             Operation::Set(operation) => *operation != GrowingSetOp::Read,
             Operation::Counter(operation) => *operation != CounterOp::Read,
-            Operation::Ids(_) => true,
+            Operation::Service(operation) => !operation.is_read(),
+            Operation::Ids(_) | Operation::Declared(_) | Operation::Draft(_) => true,
         }
     }
 
-    /// Returns the operation's category, `read` or `write`. After the faults have ended,
+    /// Returns the operation's category, such as `read`. After the faults have ended,
     /// `checks.recovers_within` requires one successful operation in each category.
     pub(super) fn class(&self) -> &'static str {
-        if self.writes() { "write" } else { "read" }
+        match self.modelled() {
+            Operation::Declared(_)
+            | Operation::Service(
+                server::Operation::Key(KvOp::Cas { .. })
+                | server::Operation::Set(SetOp::Remove(_))
+                | server::Operation::Lock(_),
+            ) => REFUSABLE_CLASS,
+            _ if self.writes() => "write",
+            _ => "read",
+        }
     }
 
     /// Returns an operation that a client sends after the faults, to test whether the cluster has
     /// recovered. It is a read if `self` is a read, and a write otherwise. `value` must be unique
     /// within the run.
-    pub(super) fn probe(&self, _client: u32, value: u64) -> Operation {
+    pub(super) fn probe(&self, client: u32, value: u64) -> Operation {
         let rewrite = |steps: &TransactOp| match first_write(steps) {
             Some(key) => TransactOp(vec![TransactStep::Write { key, value }]),
             None => steps.clone(),
@@ -149,6 +166,7 @@ impl Operation {
             Operation::Queue(ContainerOp::Put(_)) => Operation::Queue(ContainerOp::Put(value)),
             Operation::Log(LogOp::Append(_)) => Operation::Log(LogOp::Append(value)),
             Operation::Set(GrowingSetOp::Add(_)) => Operation::Set(GrowingSetOp::Add(value)),
+            Operation::Service(inner) => Operation::Service(inner.probe(client, value)),
             _ => self.clone(),
         }
     }

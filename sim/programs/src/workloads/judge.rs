@@ -7,7 +7,7 @@ use crate::history::{convert_history, find_duplicate_id, violation};
 use squall::check_histories::{BankAnswer, Delivery, History, Operation as Entry, Verdict};
 use squall::engine::monitor::HistoryVerdict;
 
-type WorkloadHistory = History<Operation, Answer>;
+pub(super) type WorkloadHistory = History<Operation, Answer>;
 
 pub(super) fn check(workload: Workload, history: &WorkloadHistory) -> HistoryVerdict {
     if !history.operations.iter().any(has_checkable_result) {
@@ -26,7 +26,7 @@ pub(super) fn check(workload: Workload, history: &WorkloadHistory) -> HistoryVer
 /// Returns true if the operation returned data that a checker can verify, rather than only an
 /// acknowledgement.
 fn has_checkable_result(entry: &Entry<Operation, Answer>) -> bool {
-    match entry.answer() {
+    match entry.answer().map(Answer::modelled) {
         None => false,
         Some(Answer::Lists(answer)) => !answer.found.is_empty(),
         Some(Answer::Registers(answer)) => !answer.found.is_empty(),
@@ -38,7 +38,9 @@ fn has_checkable_result(entry: &Entry<Operation, Answer>) -> bool {
 fn check_balances(history: &WorkloadHistory) -> HistoryVerdict {
     let expected = i128::from(ACCOUNTS) * i128::from(INITIAL_BALANCE);
     for (index, entry) in history.operations.iter().enumerate() {
-        let Some(Answer::Bank(answer @ BankAnswer::Balances(balances))) = entry.answer() else {
+        let Some(Answer::Bank(answer @ BankAnswer::Balances(balances))) =
+            entry.answer().map(Answer::modelled)
+        else {
             continue;
         };
         let signed = || balances.iter().map(|balance| i128::from(balance.cast_signed()));
@@ -62,11 +64,11 @@ fn check_balances(history: &WorkloadHistory) -> HistoryVerdict {
 fn check_delivery(history: &WorkloadHistory) -> HistoryVerdict {
     let queue = convert_history(
         history,
-        |operation| match operation {
+        |operation| match operation.modelled() {
             Operation::Queue(operation) => Some(*operation),
             _ => None,
         },
-        |answer| match answer {
+        |answer| match answer.modelled() {
             Answer::Queue(answer) => Some(*answer),
             _ => None,
         },
@@ -93,7 +95,7 @@ fn check_delivery(history: &WorkloadHistory) -> HistoryVerdict {
 }
 
 fn check_ids(history: &WorkloadHistory) -> HistoryVerdict {
-    let duplicate = find_duplicate_id(history, |answer| match answer {
+    let duplicate = find_duplicate_id(history, |answer| match answer.modelled() {
         Answer::Ids(id) => Some(id.as_str()),
         _ => None,
     });

@@ -1,9 +1,10 @@
-//! The workloads that `config.workload` selects for `lines` clients.
+//! The workloads that `config.workload` selects, and the operations that a scenario declares.
 //!
 //! All workloads share one model type, because the engine's generic code is compiled once per
 //! model. To add a workload, add a variant to [`Workload`], its model to `model.rs`, and its JSON
 //! encoding to `wire.rs`.
 
+pub(crate) mod declared;
 mod generator;
 mod judge;
 mod model;
@@ -12,6 +13,7 @@ mod protocol;
 mod settings;
 mod wire;
 
+pub(crate) use declared::DeclaredWorkload;
 pub(crate) use generator::Generator;
 pub(crate) use model::WorkloadModel;
 pub(crate) use pool::KeyPool;

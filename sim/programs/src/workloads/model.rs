@@ -1,11 +1,14 @@
 //! Combines the models of all workloads into [`WorkloadModel`]. It forwards each operation to the
 //! model of that operation's workload.
 
+use super::declared::{Call, CallResult};
+use super::generator::Draft;
+use crate::server::Service;
 use serde::{Deserialize, Serialize};
 use squall::check_histories::format::Datum;
 use squall::check_histories::txn::TxnOp;
 use squall::check_histories::{
-    Bank, Counter, GrowingSet, Growth, ListAppend, Log, Model, NextId, Queue, RegisterTxn,
+    Access, Bank, Counter, GrowingSet, Growth, ListAppend, Log, Model, NextId, Queue, RegisterTxn,
     RemovalOrder, Transfer,
 };
 use std::fmt::{self, Debug, Display};
@@ -48,12 +51,16 @@ macro_rules! sum_of_models {
         #[serde(rename_all = "snake_case")]
         pub(crate) enum Operation {
             $($variant(<$model as Model>::Operation),)*
+            Declared(Box<Call>),
+            #[serde(skip)]
+            Draft(Draft),
         }
 
         #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
         #[serde(rename_all = "snake_case")]
         pub(crate) enum Answer {
             $($variant(<$model as Model>::Answer),)*
+            Declared(Box<CallResult>),
         }
 
         /// The combined state of all models. The checker examines each model's operations
@@ -78,9 +85,12 @@ macro_rules! sum_of_models {
         }
 
         impl Operation {
-            fn partition(&self) -> Partition {
+            fn partition(&self) -> u64 {
                 match self {
-                    $(Operation::$variant(_) => Partition::$variant,)*
+                    $(Operation::$variant(_) => Partition::$variant as u64,)*
+                    // An operation without a model constrains no other.
+                    Operation::Declared(call) => !call.id,
+                    Operation::Draft(_) => unreachable!("a history has no drafts"),
                 }
             }
         }
@@ -89,6 +99,8 @@ macro_rules! sum_of_models {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
                     $(Operation::$variant(operation) => Display::fmt(operation, f),)*
+                    Operation::Declared(call) => Display::fmt(call, f),
+                    Operation::Draft(draft) => Debug::fmt(draft, f),
                 }
             }
         }
@@ -97,13 +109,14 @@ macro_rules! sum_of_models {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
                     $(Answer::$variant(answer) => Display::fmt(answer, f),)*
+                    Answer::Declared(result) => Display::fmt(result, f),
                 }
             }
         }
 
         $(impl ComponentModel for $model {
             fn answer(answer: &Answer) -> Option<&Self::Answer> {
-                if let Answer::$variant(answer) = answer { Some(answer) } else { None }
+                if let Answer::$variant(answer) = answer.modelled() { Some(answer) } else { None }
             }
 
             fn state(state: &State) -> &Self::State {
@@ -116,14 +129,15 @@ macro_rules! sum_of_models {
         })*
 
         /// Evaluates `$body` with the type `$member` bound to the operation's model, and `$inner`
-        /// to the unwrapped operation.
+        /// to the unwrapped operation. An operation without a model gives `$otherwise`.
         macro_rules! forward {
-            ($operation:expr, |$member:ident, $inner:ident| $body:expr) => {
-                match $operation {
+            ($operation:expr, |$member:ident, $inner:ident| $body:expr, $otherwise:expr) => {
+                match $operation.modelled() {
                     $(Operation::$variant($inner) => {
                         type $member = $model;
                         $body
                     })*
+                    Operation::Declared(_) | Operation::Draft(_) => $otherwise,
                 }
             };
         }
@@ -139,6 +153,31 @@ sum_of_models! {
     Set, set: GrowingSet;
     Counter, counter: Counter;
     Ids, ids: Ids;
+    Service, service: Service;
+}
+
+impl Operation {
+    pub(crate) fn call(&self) -> Option<&Call> {
+        if let Operation::Declared(call) = self { Some(call) } else { None }
+    }
+
+    /// Returns the model's operation that a declared one performs, and otherwise `self`.
+    pub(super) fn modelled(&self) -> &Operation {
+        self.call().and_then(|call| call.model.as_ref()).unwrap_or(self)
+    }
+}
+
+impl Answer {
+    /// Returns the name of the declared operation that has this result.
+    pub(crate) fn name(&self) -> Option<&str> {
+        if let Answer::Declared(result) = self { Some(&result.name) } else { None }
+    }
+
+    /// Returns the result of [`Operation::modelled`].
+    pub(super) fn modelled(&self) -> &Answer {
+        let Answer::Declared(result) = self else { return self };
+        result.model.as_ref().unwrap_or(self)
+    }
 }
 
 // Traces print operations with `Debug`, so delegate to the more compact `Display`.
@@ -178,46 +217,80 @@ impl Model for WorkloadModel {
     }
 
     fn step(state: &State, operation: &Operation, answer: Option<&Answer>) -> Option<State> {
-        forward!(operation, |M, inner| {
-            M::step(M::state(state), inner, answer.map(inner_answer::<M>)).map(M::into_state)
-        })
+        forward!(
+            operation,
+            |M, inner| {
+                M::step(M::state(state), inner, answer.map(inner_answer::<M>)).map(M::into_state)
+            },
+            Some(state.clone())
+        )
     }
 
     fn refusal(state: &State, operation: &Operation, answer: &Answer) -> Option<String> {
-        forward!(operation, |M, inner| M::refusal(M::state(state), inner, M::answer(answer)?))
+        forward!(operation, |M, inner| M::refusal(M::state(state), inner, M::answer(answer)?), None)
     }
 
     fn weight(state: &State) -> u64 {
-        state.weight() + size_of::<State>() as u64 / 100
+        // Counting `service` would change the checker budget that stored plans need.
+        let size = size_of::<State>() - size_of_val(&state.service);
+        state.weight() + size as u64 / 100
     }
 
     fn partition(operation: &Operation) -> u64 {
-        operation.partition() as u64
+        match operation.modelled() {
+            Operation::Service(inner) => Service::partition(inner),
+            other => other.partition(),
+        }
+    }
+
+    fn partition_name(operation: &Operation) -> Option<String> {
+        let Operation::Service(inner) = operation.modelled() else { return None };
+        Service::partition_name(inner)
+    }
+
+    fn access<'o>(operation: &'o Operation, answer: Option<&'o Answer>) -> Access<'o> {
+        match operation.modelled() {
+            Operation::Service(inner) => {
+                Service::access(inner, answer.map(inner_answer::<Service>))
+            }
+            Operation::Declared(_) => Access::Look,
+            _ => Access::Opaque,
+        }
     }
 
     fn read_only(operation: &Operation, answer: &Answer) -> bool {
-        forward!(operation, |M, inner| M::read_only(inner, inner_answer::<M>(answer)))
+        forward!(operation, |M, inner| M::read_only(inner, inner_answer::<M>(answer)), true)
     }
 
     fn transfer(operation: &Operation, answer: Option<&Answer>) -> Option<Transfer> {
-        forward!(operation, |M, inner| M::transfer(inner, answer.map(inner_answer::<M>)))
+        forward!(operation, |M, inner| M::transfer(inner, answer.map(inner_answer::<M>)), None)
     }
 
     fn growth<'o>(operation: &'o Operation, answer: Option<&'o Answer>) -> Option<Growth<'o>> {
-        forward!(operation, |M, inner| M::growth(inner, answer.map(inner_answer::<M>)))
+        forward!(
+            operation,
+            |M, inner| M::growth(inner, answer.map(inner_answer::<M>)),
+            Some(Growth::Nothing)
+        )
     }
 
     fn grows(operation: &Operation) -> bool {
-        forward!(operation, |M, inner| M::grows(inner))
+        forward!(operation, |M, inner| M::grows(inner), true)
     }
 
     fn feasible(state: &State, operation: &Operation, answer: &Answer) -> bool {
-        forward!(operation, |M, inner| {
-            M::feasible(M::state(state), inner, inner_answer::<M>(answer))
-        })
+        forward!(
+            operation,
+            |M, inner| M::feasible(M::state(state), inner, inner_answer::<M>(answer)),
+            true
+        )
     }
 
     fn transaction(operation: &Operation, answer: Option<&Answer>) -> Vec<TxnOp<Datum>> {
-        forward!(operation, |M, inner| M::transaction(inner, answer.map(inner_answer::<M>)))
+        forward!(
+            operation,
+            |M, inner| M::transaction(inner, answer.map(inner_answer::<M>)),
+            Vec::new()
+        )
     }
 }

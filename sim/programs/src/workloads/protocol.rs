@@ -5,6 +5,7 @@ use super::judge;
 use super::model::{Operation, WorkloadModel};
 use crate::config::released::Config;
 use crate::process::Timer;
+use crate::role_names::intern;
 use crate::server::{
     Message, Program, Programs, ServerProtocol, Shared, declared_properties, target_node,
 };
@@ -12,6 +13,7 @@ use crate::subject::ProgramSubject;
 use squall::engine::processes::Processes;
 use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use std::rc::Rc;
 
 #[derive(Debug)]
 struct Workloads;
@@ -62,6 +64,12 @@ impl Protocol for Workloads {
         Programs::configured_roles(config)
     }
 
+    fn configured_operations(config: &Config) -> Option<Vec<Kind>> {
+        let names = config.decode().operations.into_keys();
+        let kinds: Vec<Kind> = names.map(|name| Kind { name: intern(&name), weight: 1 }).collect();
+        (!kinds.is_empty()).then_some(kinds)
+    }
+
     fn properties(_: &Config) -> Properties<Workloads> {
         declared_properties()
     }
@@ -69,12 +77,38 @@ impl Protocol for Workloads {
 
 impl ServerProtocol for Workloads {
     fn complete_draft(shared: &Shared, draft: Operation) -> Operation {
+        let Operation::Draft(draft) = draft else { return draft };
+        if let Some(declared) = &shared.declared {
+            return declared.generate(draft).into();
+        }
         shared.generator.as_ref().expect("the plan has a workload").complete(draft)
     }
 
-    fn with_history_checks(properties: Properties<Workloads>) -> Properties<Workloads> {
+    fn read_backs(shared: &Shared, history: &HistoryOf<Self>) -> Vec<Operation> {
+        shared.declared.as_ref().map_or(Vec::new(), |declared| declared.read_backs(history))
+    }
+
+    fn complete_final(
+        shared: &Shared,
+        operation: Operation,
+        client: u32,
+        index: usize,
+    ) -> Operation {
+        match &shared.declared {
+            Some(declared) => declared.generate_final(operation, client, index).into(),
+            None => operation,
+        }
+    }
+
+    fn with_history_checks(
+        properties: Properties<Workloads>,
+        shared: Rc<Shared>,
+    ) -> Properties<Workloads> {
         let about = "something was read, and balances, dequeued values and ids are as they must be";
-        properties.check_history("workload", about, |run, _| {
+        properties.check_history("workload", about, move |run, _| {
+            if let Some(declared) = &shared.declared {
+                return declared.check(run.history);
+            }
             judge::check(run.config.workload.expect("the plan has a workload"), run.history)
         })
     }

@@ -37,8 +37,9 @@ impl Workload {
 
 pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
     let Some(workload) = config.workload else { return Ok(()) };
-    if config.client != Client::Lines {
-        return invalid(&["config", "workload"], "`config.workload` needs `client = \"lines\"`");
+    if config.client != Client::Lines && config.operations.is_empty() {
+        let message = "`config.workload` needs `client = \"lines\"` or `config.operations`";
+        return invalid(&["config", "workload"], message);
     }
     if scenario.cluster.clients == 0 {
         return invalid(&["config", "workload"], "`config.workload` needs `cluster.clients`");
@@ -59,7 +60,10 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
     }
     let phases = scenario.workload.phases.iter().map(|phase| &phase.mix);
     let mut mixes = phases.chain([&scenario.workload.mix]);
-    if workload == Workload::UniqueIds && mixes.any(|mix| mix.get("read") > Some(&0)) {
+    if workload == Workload::UniqueIds
+        && config.operations.is_empty()
+        && mixes.any(|mix| mix.get("read") > Some(&0))
+    {
         return invalid(&["workload", "mix"], "`unique-ids` has no `read`, only `write`");
     }
     Ok(())
@@ -81,14 +85,14 @@ pub(crate) fn apply_defaults(scenario: &mut Scenario, workload: Workload) {
         scenario.workload.mix = mix.map(|(name, weight)| (name.to_string(), *weight)).collect();
     }
     if consistency == Consistency::Convergent {
-        add_read_only_phases(scenario);
+        add_read_only_phases(scenario, &BTreeMap::from([("read".to_string(), 1)]));
     }
 }
 
 /// Makes the second half of the fault-free period (`scenario.calm`) read-only, so that replicas can
 /// converge. The engine can add such phases itself, but would fill them with operations of the
 /// default model, `Service`, which these workloads do not support.
-fn add_read_only_phases(scenario: &mut Scenario) {
+pub(super) fn add_read_only_phases(scenario: &mut Scenario, mix: &BTreeMap<String, u32>) {
     let phases = &mut scenario.workload.phases;
     if phases.iter().any(|phase| phase.name == SETTLED) {
         return;
@@ -96,7 +100,7 @@ fn add_read_only_phases(scenario: &mut Scenario) {
     let lasts = scenario.scenario.calm / 4;
     let start = scenario.scenario.duration.saturating_sub(lasts + lasts);
     for (name, at) in [("settling", start), (SETTLED, start + lasts)] {
-        let mix = BTreeMap::from([("read".to_string(), 1)]);
+        let mix = mix.clone();
         phases.push(Phase { name: name.to_string(), at, lasts, arrivals: None, mix });
     }
 }

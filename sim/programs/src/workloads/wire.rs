@@ -1,14 +1,14 @@
 //! Encodes the workloads' requests as JSON, and strictly decodes the `ok` field of their responses.
 
 use super::model::{Answer, Operation, WorkloadModel};
-use crate::client::{LineModel, check_acknowledgement, whole_number};
-use crate::server::Message;
+use crate::client::{LineModel, Outcome, check_acknowledgement, encode_request, whole_number};
+use crate::server::{Message, Service, Shared};
 use serde_json::{Value, json};
 use squall::check_histories::{
     BankAnswer, BankOp, ContainerAnswer, ContainerOp, CounterAnswer, CounterOp, GrowingSetAnswer,
     GrowingSetOp, LogAnswer, LogOp, TransactAnswer, TransactOp, TransactStep,
 };
-use squall::prelude::Reply;
+use squall::prelude::{Reply, Request};
 use std::collections::BTreeSet;
 
 const APPEND: &str = "append";
@@ -16,31 +16,19 @@ const WRITE: &str = "w";
 
 impl LineModel for WorkloadModel {
     fn request(id: u64, operation: &Operation) -> String {
-        let mut line = match operation {
-            Operation::Lists(steps) => json!({ "op": "txn", "txn": encode_steps(steps, APPEND) }),
-            Operation::Registers(steps) => {
-                json!({ "op": "txn", "txn": encode_steps(steps, WRITE) })
-            }
-            Operation::Bank(BankOp::Transfer { from, to, amount }) => {
-                json!({ "op": "transfer", "from": from, "to": to, "amount": amount })
-            }
-            Operation::Queue(ContainerOp::Put(value)) => json!({ "op": "enqueue", "value": value }),
-            Operation::Queue(ContainerOp::Take) => json!({ "op": "dequeue" }),
-            Operation::Log(LogOp::Append(value)) => json!({ "op": "append", "value": value }),
-            Operation::Log(LogOp::Read(offset)) => json!({ "op": "read", "offset": offset }),
-            Operation::Set(GrowingSetOp::Add(value)) => json!({ "op": "add", "value": value }),
-            Operation::Counter(CounterOp::Add(value)) => json!({ "op": "add", "value": value }),
-            Operation::Bank(BankOp::Balances)
-            | Operation::Set(GrowingSetOp::Read)
-            | Operation::Counter(CounterOp::Read) => json!({ "op": "read" }),
-            Operation::Ids(_) => json!({ "op": "generate" }),
-        };
+        if let Operation::Declared(call) = operation {
+            return call.to_line(id, call.model_args());
+        }
+        let mut line = encode(operation);
         line["id"] = id.into();
         line.to_string()
     }
 
     fn decode(operation: &Operation, ok: &Value) -> Result<Answer, &'static str> {
         Ok(match operation {
+            Operation::Declared(call) => call.decode(ok.clone(), ok)?,
+            Operation::Draft(_) => unreachable!("no draft is sent"),
+            Operation::Service(operation) => Answer::Service(Service::decode(operation, ok)?),
             Operation::Lists(steps) => {
                 let list = |read: &Value| Some(nullable(read, numbers)?.unwrap_or_default());
                 let found = decode_reads(steps, APPEND, ok, list).ok_or(
@@ -89,8 +77,44 @@ impl LineModel for WorkloadModel {
         })
     }
 
+    fn end_attempt(
+        shared: &Shared,
+        request: &Request<Self>,
+        outcome: Outcome<Answer>,
+    ) -> Outcome<Answer> {
+        match &shared.declared {
+            Some(declared) => declared.end_attempt(request, outcome),
+            None => outcome,
+        }
+    }
+
     fn message(reply: Reply<WorkloadModel>) -> Message {
         Message::from_workload_reply(reply)
+    }
+}
+
+/// Returns the request of a model's operation, whose `id` the caller sets.
+pub(super) fn encode(operation: &Operation) -> Value {
+    match operation {
+        Operation::Lists(steps) => json!({ "op": "txn", "txn": encode_steps(steps, APPEND) }),
+        Operation::Registers(steps) => {
+            json!({ "op": "txn", "txn": encode_steps(steps, WRITE) })
+        }
+        Operation::Bank(BankOp::Transfer { from, to, amount }) => {
+            json!({ "op": "transfer", "from": from, "to": to, "amount": amount })
+        }
+        Operation::Queue(ContainerOp::Put(value)) => json!({ "op": "enqueue", "value": value }),
+        Operation::Queue(ContainerOp::Take) => json!({ "op": "dequeue" }),
+        Operation::Log(LogOp::Append(value)) => json!({ "op": "append", "value": value }),
+        Operation::Log(LogOp::Read(offset)) => json!({ "op": "read", "offset": offset }),
+        Operation::Set(GrowingSetOp::Add(value)) => json!({ "op": "add", "value": value }),
+        Operation::Counter(CounterOp::Add(value)) => json!({ "op": "add", "value": value }),
+        Operation::Bank(BankOp::Balances)
+        | Operation::Set(GrowingSetOp::Read)
+        | Operation::Counter(CounterOp::Read) => json!({ "op": "read" }),
+        Operation::Ids(_) => json!({ "op": "generate" }),
+        Operation::Service(operation) => encode_request(0, operation),
+        Operation::Declared(_) | Operation::Draft(_) => json!({}),
     }
 }
 
@@ -158,7 +182,7 @@ fn integer(value: &Value) -> Option<i64> {
     })
 }
 
-fn numbers(value: &Value) -> Option<Vec<u64>> {
+pub(super) fn numbers(value: &Value) -> Option<Vec<u64>> {
     value.as_array()?.iter().map(whole_number).collect()
 }
 

@@ -1,7 +1,7 @@
 //! The counters of `go build -cover`, from Go 1.20. The layouts are those of `internal/coverage`
 //! and `runtime.moduledata`. No symbol is needed, so the binary may be stripped.
 
-use super::{Cursor, Loaded, Problem, base_name};
+use super::{Cursor, Loaded, Problem, base_name, mark_function};
 use crate::ipc::{CoveredBlock, CoveredFile};
 use crate::node::sdk_detection::find;
 use crate::sections::Sections;
@@ -175,6 +175,8 @@ fn parse_functions(
             let (end, statements) = ([entry.varint()?, entry.varint()?], entry.varint()?);
             blocks.push(CoveredBlock { start, end, statements, ..CoveredBlock::default() });
         }
+        let first = blocks.len() - count as usize;
+        mark_function(&mut blocks[first..]);
     }
     Some(functions)
 }

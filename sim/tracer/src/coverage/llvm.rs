@@ -1,7 +1,7 @@
 //! The counters of LLVM's source-based code coverage, from LLVM 14, and the coverage mapping that
 //! assigns them to regions of source code.
 
-use super::{Cursor, Loaded, Problem};
+use super::{Cursor, Loaded, Problem, mark_function};
 use crate::ipc::{CoveredBlock, CoveredFile};
 use crate::sections::Sections;
 use elf::section::SectionHeader;
@@ -230,7 +230,11 @@ impl Function {
         }
         for file in lists {
             first_regions.push(self.regions.len());
+            let first = files[file].blocks.len();
             self.parse_regions(mapping, file, &mut files[file].blocks)?;
+            if first_regions.len() == 1 {
+                mark_function(&mut files[file].blocks[first..]);
+            }
         }
         // An expansion has the count of its first region, which is in a later list.
         for index in (0..self.regions.len()).rev() {

@@ -153,6 +153,14 @@ fn executable(host_pid: i32) -> (String, String) {
     (link, target.to_string_lossy().into_owned())
 }
 
+/// Records the length of the function that consists of `blocks` in the first of them.
+fn mark_function(blocks: &mut [crate::ipc::CoveredBlock]) {
+    let last_line = blocks.iter().map(|block| block.end[0]).max().unwrap_or_default();
+    if let Some(first) = blocks.iter_mut().min_by_key(|block| block.start) {
+        first.function_lines = last_line.saturating_sub(first.start[0]).saturating_add(1);
+    }
+}
+
 fn base_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }

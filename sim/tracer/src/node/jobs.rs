@@ -26,6 +26,7 @@ pub(super) struct Job {
     stdin: Option<OwnedFd>,
     /// Bytes for standard input that do not fit into the pipe yet.
     unwritten: VecDeque<u8>,
+    closes_stdin: bool,
     /// The pipes of standard output and error. `write` on them is emulated, so they carry only data
     /// from `splice` and similar syscalls.
     outputs: [(Stream, OwnedFd); 2],
@@ -80,6 +81,7 @@ impl Node {
             ends_with_first_process: command.ends_with_first_process,
             stdin: spawned.stdin,
             unwritten: VecDeque::new(),
+            closes_stdin: false,
             outputs,
         };
         self.jobs.insert(id, job);
@@ -105,14 +107,24 @@ impl Node {
         self.flush_stdin();
     }
 
+    pub(super) fn close_stdin(&mut self, job: JobId) {
+        if let Some(job) = self.jobs.get_mut(&job) {
+            job.closes_stdin = true;
+        }
+        self.flush_stdin();
+    }
+
     pub(super) fn flush_stdin(&mut self) {
-        for Job { stdin, unwritten, .. } in self.jobs.values_mut() {
+        for Job { stdin, unwritten, closes_stdin, .. } in self.jobs.values_mut() {
             while let Some(pipe) = stdin.as_ref().filter(|_| !unwritten.is_empty()) {
                 match rustix::io::write(pipe, unwritten.make_contiguous()) {
                     Ok(count) => drop(unwritten.drain(..count)),
                     Err(rustix::io::Errno::AGAIN) => break,
                     Err(_) => unwritten.clear(),
                 }
+            }
+            if *closes_stdin && unwritten.is_empty() {
+                *stdin = None;
             }
         }
     }

@@ -268,6 +268,7 @@ impl Node {
             Input::Boot(boot) => self.start(*boot)?,
             Input::Spawn(job, command) => self.spawn(job, &command)?,
             Input::Stdin(job, bytes) => self.write_stdin(job, &bytes),
+            Input::CloseStdin(job) => self.close_stdin(job),
             Input::Terminate(job) => {
                 self.excuse_starting_sdks();
                 self.terminate(job)?;

@@ -17,3 +17,8 @@ func Port(text string) (int, error) {
 	}
 	return port, nil
 }
+
+// Format is never called.
+func Format(port int) string {
+	return strconv.Itoa(port)
+}

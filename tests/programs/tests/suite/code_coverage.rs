@@ -99,6 +99,7 @@ fn counters_are_read_however_a_process_ends() {
     assert_runs(&dir, "image", 0);
     assert!(output.contains("covered.rs:12: let first"), "{output}");
     assert!(output.contains("covered.rs:42: if let Err"), "{output}");
+    assert!(output.contains("1 function, largest first\n    covered.rs:38: "), "{output}");
     assert!(!output.contains("let second") && !output.contains("Err(error) =>"), "{output}");
     // The count of this `?` is 1, because the call has not returned.
     shell(&dir, "grep 'listener.accept()?' squall-out/code-coverage.txt");

@@ -2,6 +2,7 @@
 //!
 //! The directory is created atomically, and existing files are never modified.
 
+mod client;
 mod compose;
 mod program;
 mod scenario_file;
@@ -17,7 +18,7 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct NewArgs {
     /// The directory to create; its last path component becomes the crate name.
-    #[arg(value_name = "NAME", required_unless_present_any = ["program", "compose"])]
+    #[arg(value_name = "NAME", required_unless_present_any = ["program", "compose", "client"])]
     path: Option<String>,
     /// Write a scenario for this program instead, such as target/release/my-service or app.py.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["path", "squall"])]
@@ -25,6 +26,10 @@ pub(crate) struct NewArgs {
     /// Write a scenario for the services of this Compose file instead, beside that file.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["path", "squall", "program", "port"])]
     compose: Option<PathBuf>,
+    /// Write a client program and its scenario instead, into NAME or else squall-client.
+    #[arg(long, value_name = "LANGUAGE")]
+    #[arg(conflicts_with_all = ["squall", "program", "compose", "port"])]
+    client: Option<client::Language>,
     /// The port on which the program serves HTTP.
     #[arg(long, value_name = "N", default_value_t = 8080, requires = "program")]
     port: u16,
@@ -55,7 +60,7 @@ const TEMPLATE_FILES: &[(&str, &str)] = &[
     ("scenarios/regressions/crashes.txt", include_str!("../../../template/regressions.txt")),
 ];
 
-/// Creates a new crate, or a scenario for existing programs with `--program` or `--compose`.
+/// Creates a new crate, a client, or a scenario for existing programs.
 pub(crate) fn create_project(
     options: &NewArgs,
     console: &mut Console<'_>,
@@ -66,25 +71,19 @@ pub(crate) fn create_project(
     if let Some(file) = &options.compose {
         return compose::create_compose_scenario(file, console);
     }
+    if let Some(language) = options.client {
+        let path = options.path.as_deref().unwrap_or("squall-client");
+        return client::create_client(language, path, console);
+    }
     let path = options.path.as_deref().unwrap_or_default();
     let dir = Path::new(path);
     let name = validate_crate_name(dir)?;
-    if dir.exists() {
-        return Err(CliError::Usage(format!("{path} already exists")));
-    }
     let source = match &options.squall {
         Some(arg) => DependencySource::parse(arg)?,
         None => DependencySource::from_current_binary(),
     };
     let files = render_templates(name, &source);
-    let temp_dir = dir.with_file_name(format!(".{name}.{}.part", std::process::id()));
-    let result = write_files(&temp_dir, &files).and_then(|()| fs::rename(&temp_dir, dir));
-    if let Err(error) = result {
-        // Ignore errors, since the temporary directory may not have been created.
-        let _ = fs::remove_dir_all(&temp_dir);
-        return Err(CliError::Usage(format!("cannot create {path}: {error}")));
-    }
-    console.print_line(&format!("{path}: {} files", files.len()))?;
+    create_directory(path, &files, console)?;
     let path = shell_quote(path);
     console.print_line(&format!("test    cd {path} && cargo test"))?;
     console.print_line(&format!(
@@ -92,6 +91,27 @@ pub(crate) fn create_project(
     ))?;
     console.print_line(&format!("squall  {}", source.describe()))?;
     Ok(Exit::Fine)
+}
+
+fn create_directory(
+    path: &str,
+    files: &[(&str, String)],
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let dir = Path::new(path);
+    if dir.exists() {
+        return Err(CliError::Usage(format!("{path} already exists")));
+    }
+    let name = dir.file_name().unwrap_or_default().display();
+    let temp_dir = dir.with_file_name(format!(".{name}.{}.part", std::process::id()));
+    let result = write_files(&temp_dir, files).and_then(|()| fs::rename(&temp_dir, dir));
+    if let Err(error) = result {
+        // Ignore errors, since the temporary directory may not have been created.
+        let _ = fs::remove_dir_all(&temp_dir);
+        return Err(CliError::Usage(format!("cannot create {path}: {error}")));
+    }
+    console.print_line(&format!("{path}: {} files", files.len()))?;
+    Ok(())
 }
 
 /// Returns the path and contents of each file in the new crate.

@@ -223,6 +223,14 @@ pub trait Protocol: Sized + 'static {
         Vec::new()
     }
 
+    /// Returns the kinds of operation that a configuration of real programs declares. They replace
+    /// the model's kinds.
+    #[doc(hidden)]
+    fn configured_operations(config: &Self::Config) -> Option<Vec<Kind>> {
+        let _ = config;
+        None
+    }
+
     /// Returns the cluster-wide properties to check.
     fn properties(config: &Self::Config) -> Properties<Self> {
         let _ = config;

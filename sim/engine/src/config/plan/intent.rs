@@ -62,6 +62,10 @@ pub struct OperationKind {
     pub name: String,
     /// Whether the model declares the operation read-only.
     pub is_read: bool,
+    /// Whether the scenario declares the operation. `is_read` is then false.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_declared: bool,
 }
 
 impl Intent {
@@ -73,13 +77,19 @@ impl Intent {
         let kinds = facts.operations.iter().map(|kind| OperationKind {
             name: kind.name.to_string(),
             is_read: facts.reads.contains(&kind.name),
+            is_declared: false,
         });
         let mut intent =
             Intent { operations: kinds.collect(), omits_clients: true, ..Intent::default() };
         // The planner has already validated every variation.
         let variations = document.variations().unwrap_or_default();
         for document in std::iter::once(document).chain(&variations) {
-            let Ok((scenario, _)) = subject.typed(document) else { continue };
+            let Ok((scenario, config)) = subject.typed(document) else { continue };
+            let names = subject.declared_operations().map_or(Vec::new(), |it| it.names(&config));
+            if !names.is_empty() {
+                let kind = |name| OperationKind { name, is_read: false, is_declared: true };
+                intent.operations = names.into_iter().map(kind).collect();
+            }
             intent.waivers.extend(&scenario.checks.allow);
             intent.denials.extend(scenario.checks.deny());
             intent.checks_history |= is_history_checked(&scenario, &facts);

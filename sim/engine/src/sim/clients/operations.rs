@@ -13,7 +13,9 @@ use crate::base::ids::{EventId, NodeId};
 use crate::base::readable;
 use crate::config::plan::{Plan, PlannedOperation};
 use crate::sim::Sim;
-use squall_check::{Completion, Generate, History, Model, Operation, OperationSource, Process};
+use squall_check::{
+    Completion, Generate, History, Kind, Model, Operation, OperationSource, Process,
+};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 
@@ -29,17 +31,19 @@ pub(in crate::sim) struct Operations<P: Protocol> {
     pub(in crate::sim) history: History<OperationOf<P>, AnswerOf<P>>,
     /// For each client, the operations listed in the plan that have not been invoked yet.
     listed: Vec<VecDeque<OperationOf<P>>>,
+    configured_kinds: Option<Vec<Kind>>,
 }
 
 impl<P: Protocol> Operations<P> {
-    pub(in crate::sim) fn new(plan: &Plan) -> Operations<P> {
+    pub(in crate::sim) fn new(plan: &Plan, config: &P::Config) -> Operations<P> {
         let read = |planned: &PlannedOperation| -> OperationOf<P> {
             let operation = serde::Deserialize::deserialize(&planned.operation);
             operation.expect("a plan's operations were checked when it was read")
         };
         let lists = plan.operations.as_deref().unwrap_or_default();
         let listed = lists.iter().map(|list| list.iter().map(read).collect()).collect();
-        Operations { history: History::default(), listed }
+        let configured_kinds = P::configured_operations(config);
+        Operations { history: History::default(), listed, configured_kinds }
     }
 }
 
@@ -106,7 +110,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Returns the client's next operation and, if it was generated, the index of its kind.
     fn next_operation(&mut self, client: u32) -> Option<(OperationOf<P>, Option<usize>)> {
-        match self.core.next_operation(client, P::Model::KINDS) {
+        let kinds = self.operations.configured_kinds.as_deref().unwrap_or(P::Model::KINDS);
+        match self.core.next_operation(client, kinds) {
             NextOperation::Exhausted => None,
             NextOperation::Listed => {
                 Some((self.operations.listed[client as usize].pop_front()?, None))

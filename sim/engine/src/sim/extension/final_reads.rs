@@ -63,6 +63,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 }
             }
         }
+        reads.extend(self.host.extra_final_reads(&self.operations.history));
         reads
     }
 }

@@ -10,7 +10,7 @@ use super::retries::Batch;
 use crate::api::decider::Decider;
 use crate::api::host::Host;
 use crate::api::monitor::PropertyFailure;
-use crate::api::processes::RecoveryProbes;
+use crate::api::processes::{REFUSABLE_CLASS, RecoveryProbes};
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, Time};
 use crate::base::sorted::VecMap;
@@ -106,7 +106,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 return;
             }
             let first_failure = class.sustained_failure(self.core.clients.calls(), calm_limit);
-            let outage = if let (Some(first), false) = (first_failure, any_lost) {
+            let needs_probe = any_lost || name == REFUSABLE_CLASS;
+            let outage = if let (Some(first), false) = (first_failure, needs_probe) {
                 let message = format!("all {} failed or timed out", class.failures.len());
                 Some(Outage { message, witness: Some(first.called), is_warning: false })
             } else if class.is_served(self.core.clients.calls()) {
@@ -151,6 +152,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                     is_workload,
                 );
             }
+        }
+        if classes.len() > 1 {
+            classes.retain(|name, _| *name != REFUSABLE_CLASS);
         }
         classes
     }

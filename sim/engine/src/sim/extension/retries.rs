@@ -138,8 +138,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             }
             let index = self.operations.history.operations.len();
             if let Some((client, task)) = pool.assign(self.core.now, index) {
-                let event =
-                    self.issue_operation(client, 0, (batch.operation)(task, client + 1, index));
+                let operation = (batch.operation)(task, client + 1, index);
+                let operation = self.host.adapt_final_operation(operation, client + 1, index);
+                let event = self.issue_operation(client, 0, operation);
                 self.core.annotate(event, batch.label);
                 observe(self);
                 witness.get_or_insert(event);

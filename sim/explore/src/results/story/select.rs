@@ -16,7 +16,8 @@ use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::logs::{Level, LogRecord};
 use squall_engine::network::Loss;
-use squall_engine::sorted::VecSet;
+use squall_engine::sorted::{VecMap, VecSet};
+use squall_engine::subject::declared_name;
 use squall_engine::trace::OperationRecord;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,6 +30,8 @@ const CONTEXT_MIN: usize = 5;
 const SHORT_RUN_EVENTS: u64 = 20;
 /// With at most this many faults, all are shown.
 const FEW_FAULTS: usize = 5;
+/// With at most this many declared operations, as after shrinking, all are shown.
+const FEW_OPERATIONS: usize = 15;
 /// A feature is rare if at most this many events have it.
 const RARE: usize = 8;
 /// Maximum number of messages shown of an operation of real programs that went wrong, and of one
@@ -131,6 +134,7 @@ impl<'a, 'b> Selector<'a, 'b> {
         self.propose_faults();
         self.propose_delays();
         self.propose_operations();
+        self.propose_declared_operations();
         self.propose_operation_messages();
         self.propose_requests();
         self.propose_stack_traces();
@@ -275,6 +279,33 @@ impl<'a, 'b> Selector<'a, 'b> {
             ends.sort_by_key(|id| (*id > self.focus, Reverse(*id)));
             self.propose(Rank::Useful, ends.into_iter().take(RARE));
         }
+    }
+
+    /// Proposes the latest call of each declared operation without a model, rarest first. Such a
+    /// call can cause a failure that does not mention it.
+    fn propose_declared_operations(&mut self) {
+        if !self.index.has_programs {
+            return;
+        }
+        let (mut all, mut by_name) = (Vec::new(), VecMap::<String, (usize, EventId)>::new());
+        for call in self.index.history.iter().filter(|call| call.invoked <= self.last) {
+            let json = call.call.value();
+            let Some(name) = declared_name(&json) else { return };
+            all.push(call.invoked);
+            let has_failed = call.completed.is_some() && call.told.is_none();
+            if has_failed || !json["declared"]["model"].is_null() {
+                continue;
+            }
+            let (count, latest) = by_name.entry(name.to_string()).or_default();
+            (*count, *latest) = (*count + 1, call.invoked);
+        }
+        if all.len() <= FEW_OPERATIONS {
+            return self.propose(Rank::Required, all);
+        }
+        let mut latest: Vec<(usize, EventId)> = by_name.values().copied().collect();
+        latest.sort_unstable();
+        let latest: Vec<EventId> = latest.into_iter().map(|(_, id)| id).collect();
+        self.propose_split(Rank::Required, Rank::Telling, 3, &latest);
     }
 
     /// Proposes the messages between real programs for the offending operation, for the latest

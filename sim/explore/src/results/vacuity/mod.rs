@@ -346,7 +346,7 @@ impl IntentCoverage {
         for (is_read, noun, waiver) in
             [(true, "read", Waiver::NoReads), (false, "write", Waiver::NoWrites)]
         {
-            let class = kinds.iter().zip(&self.operations);
+            let class = kinds.iter().zip(&self.operations).filter(|(kind, _)| !kind.is_declared);
             let class = class.filter(|(kind, stats)| kind.is_read == is_read && stats.called > 0);
             let (failing, working): (Vec<_>, Vec<_>) = class.partition(|kind| successes(kind) == 0);
             if has_reads && working.is_empty() && !failing.is_empty() {
@@ -361,6 +361,19 @@ impl IntentCoverage {
                 // If the model marks no operation kind as a read, this failing kind might be its
                 // only read or its only write. The gap then makes the runs vacuous.
                 gaps.push(Gap::new(Waiver::FailingOperations, !has_reads, &label, problem));
+            }
+        }
+        gaps
+    }
+
+    /// Warns about each declared operation that clients invoked, but that never succeeded.
+    fn declared_operation_gaps(&self) -> Vec<Gap> {
+        let mut gaps = Vec::new();
+        for (kind, stats) in self.intent.operations.iter().zip(&self.operations) {
+            if kind.is_declared && stats.called > 0 && stats.ok == 0 {
+                let problem = format!("no `{}` succeeded ({} attempted)", kind.name, stats.called);
+                let label = format!("{} succeeded", kind.name);
+                gaps.push(Gap::new(Waiver::FailingOperations, false, &label, problem));
             }
         }
         gaps
@@ -477,6 +490,9 @@ impl Coverage {
         let is_listed =
             |source: &str| missing.contains(&MissingCoverage::Trigger(source.to_string()));
         gaps.extend(exercised.fault_gaps(!applies_all_rules, is_listed));
+        if self.runs > 1 {
+            gaps.extend(exercised.declared_operation_gaps());
+        }
         if applies_all_rules {
             gaps.extend(exercised.workload_gaps(self.answered));
             gaps.extend(exercised.unchecked_property_gaps());

@@ -10,9 +10,11 @@ use crate::config::{
 };
 use crate::health::{Demand, ResponseLimits};
 use crate::requests::Source;
+use crate::workloads::DeclaredWorkload;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
+use std::rc::Rc;
 use suites::Suite;
 use test_commands::{Slot, Template};
 
@@ -82,6 +84,7 @@ pub(crate) struct AssignedCommand {
     pub(crate) title: String,
     pub(crate) words: Vec<String>,
     pub(crate) node: NodeId,
+    pub(crate) reads_history: bool,
     every: Option<Span>,
     within: Option<Span>,
     is_running: bool,
@@ -109,6 +112,7 @@ impl AssignedCommand {
             title,
             words: words.to_vec(),
             node,
+            reads_history: false,
             every: None,
             within: None,
             is_running: false,
@@ -145,6 +149,10 @@ pub(crate) struct ClusterProgress {
     duration: Span,
     storm: Span,
     calm: Span,
+    /// When the last operation of the workload has had its time to complete, counted from time 0.
+    workload_end: Span,
+    /// The operations of `config.operations`, whose history a final check can read.
+    pub(crate) declared: Option<Rc<DeclaredWorkload>>,
     members: Vec<NodeProgress>,
     /// The setup commands, the drivers and the final checks, in this order.
     assignments: Vec<AssignedCommand>,
@@ -200,6 +208,9 @@ impl ClusterProgress {
             duration,
             storm: plan.scenario.duration.saturating_sub(plan.scenario.calm),
             calm: plan.scenario.calm,
+            declared: None,
+            workload_end: plan.scenario.duration
+                + plan.workload.timeout.min(DEFAULT_COMMAND_TIMEOUT),
             members: roster.nodes().map(member).collect(),
             assignments: assign_commands(config, roster),
             template: Template::default(),
@@ -526,7 +537,11 @@ impl ClusterProgress {
                 self.is_set_up && !self.is_in_prelude() && next.is_none_or(|at| at <= self.now)
             }
             CommandPurpose::FinalCheck => {
-                self.is_calm() && is_next() && self.has_had_load(assignment)
+                let has_history = self.origin.is_some_and(|it| self.now >= it + self.workload_end);
+                self.is_calm()
+                    && is_next()
+                    && self.has_had_load(assignment)
+                    && (has_history || !assignment.reads_history)
             }
         }
     }
@@ -551,11 +566,12 @@ fn assign_commands(config: &Config, roster: &Roster) -> Vec<AssignedCommand> {
             assignments.push(AssignedCommand { every, within, ..new });
         }
     }
-    for FinalCheck { name, on, command, within } in &config.final_checks {
+    for FinalCheck { name, on, command, within, history } in &config.final_checks {
         for node in select_nodes(on, roster).into_iter().take(1) {
             let title = format!("the final check `{name}`");
             let new = AssignedCommand::new(CommandPurpose::FinalCheck, name, title, node, command);
-            assignments.push(AssignedCommand { within: within.map(Span::from), ..new });
+            let within = within.map(Span::from);
+            assignments.push(AssignedCommand { within, reads_history: *history, ..new });
         }
     }
     assignments

@@ -16,6 +16,7 @@ use squall_check::{Budget, Completion, History, Operation, Process, encode_json}
 use squall_engine::ids::Time;
 use squall_engine::scenario::protocol_info::ProtocolInfo;
 use squall_engine::scenario::tables::{Consistency, Isolation};
+use squall_engine::subject::declared_name;
 use squall_engine::trace::{OperationRecord, RawJson};
 use std::error::Error;
 use std::fmt::Display;
@@ -94,7 +95,9 @@ impl EncodedHistory {
             let calls = format::Recording { calls: calls.collect() };
             EncodedHistory { calls, settings, is_equivalent: true }
         } else {
-            let encoded = encode_json(info.map_or("", |info| info.model), history)?;
+            let modelled = extract_model_operations(history);
+            let model = info.map_or("", |info| info.model);
+            let encoded = encode_json(model, modelled.as_ref().unwrap_or(history))?;
             let mut settings = encoded.settings;
             let checked = consistency.filter(|consistency| *consistency != Consistency::None);
             settings.level = checked.map(|consistency| consistency.name().to_owned());
@@ -111,6 +114,22 @@ impl EncodedHistory {
     fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         write_edn_with_settings(&self.calls, &self.settings, out)
     }
+}
+
+/// Replaces declared operations by those of their model, and omits the others. Returns `None` if
+/// no declared operation has a model.
+fn extract_model_operations(history: &History<Value, Value>) -> Option<History<Value, Value>> {
+    let mut operations = Vec::new();
+    for entry in &history.operations {
+        declared_name(&entry.operation)?;
+        let Some(model) = entry.operation["declared"].get("model") else { continue };
+        let mut entry = Operation { operation: model.clone(), ..entry.clone() };
+        if let Completion::Ok { answer, .. } = &mut entry.completion {
+            *answer = answer["declared"]["model"].clone();
+        }
+        operations.push(entry);
+    }
+    (!operations.is_empty()).then_some(History { operations })
 }
 
 /// Returns the stronger of the isolation levels implied by the run's consistency and isolation

@@ -28,6 +28,9 @@ fn encode_call(operation: &Operation<Value, Value>) -> Call {
 /// Splits a request such as `{"write": {"key": 0, "value": 5}}` into function name, key and
 /// remaining arguments.
 fn split_request(call: &Value) -> (String, Option<Datum>, Datum) {
+    if let Some(name) = squall_engine::subject::declared_name(call) {
+        return (name.to_string(), None, json_to_datum(&call["declared"]["args"]));
+    }
     let (name, rest) = match call {
         Value::String(name) => return (name.clone(), None, Datum::Nil),
         Value::Object(fields) if fields.len() == 1 => {

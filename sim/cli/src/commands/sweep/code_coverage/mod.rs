@@ -9,6 +9,7 @@ use crate::output::formatting::{format_count, format_number, shell_quote_path, t
 use serde_json::{Value, json};
 use squall_explore::code_coverage::{Block, CodeCoverage, Collector, SourceFile};
 use squall_explore::sweep::OutputDir;
+use std::cmp::Reverse;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -29,6 +30,8 @@ pub(super) struct CoverageSummary {
     unreached: Vec<String>,
     /// The error paths whose count may come from calls that had not returned.
     uncertain: Vec<String>,
+    /// The functions that no run entered, largest first.
+    unentered: Vec<String>,
     missing_sources: Vec<String>,
     pub(super) problems: Vec<String>,
 }
@@ -84,6 +87,7 @@ pub(super) fn write_files(coverage: &CodeCoverage, dir: &OutputDir) -> Option<Co
     let mut summary = CoverageSummary { problems, ..CoverageSummary::default() };
     let (mut profile, mut lcov, sources) = (String::new(), String::new(), Sources::new());
     let mut by_rank: [Vec<String>; 4] = Default::default();
+    let mut functions = Vec::new();
     for (name, file) in &coverage.files {
         let (path, source) = sources.read(name, file).unwrap_or_else(|| {
             summary.missing_sources.push(name.clone());
@@ -95,6 +99,11 @@ pub(super) fn write_files(coverage: &CodeCoverage, dir: &OutputDir) -> Option<Co
         let (reached, total) = formats::append_lcov(&mut lcov, &path, &file.blocks);
         summary.reached_lines += reached;
         summary.lines += total;
+        let lines: Vec<&str> = source.lines().collect();
+        for block in file.blocks.iter().filter(|it| it.function_lines > 0 && it.runs == 0) {
+            let text = describe_function(&path, &lines, block);
+            functions.push((Path::new(&path).is_absolute(), Reverse(block.function_lines), text));
+        }
         for found in error_paths::find(name, &source, &file.blocks) {
             summary.error_paths += 1;
             let text = format!("{path}:{}: {}", found.line.0, found.line.1);
@@ -107,6 +116,8 @@ pub(super) fn write_files(coverage: &CodeCoverage, dir: &OutputDir) -> Option<Co
         }
     }
     summary.unreached = by_rank.concat();
+    functions.sort_unstable();
+    summary.unentered = functions.into_iter().map(|(.., text)| text).collect();
     let blocks = serde_json::to_string(coverage).expect("coverage is serializable");
     let list = summary.format_lists();
     for (name, text) in
@@ -117,6 +128,24 @@ pub(super) fn write_files(coverage: &CodeCoverage, dir: &OutputDir) -> Option<Co
         }
     }
     Some(summary)
+}
+
+/// Returns the location, the signature and the size of the function that begins with `block`.
+fn describe_function(path: &str, lines: &[&str], block: &Block) -> String {
+    let size = format_count(block.function_lines.into(), "line");
+    let before = lines.get(..block.start[0] as usize).unwrap_or_default();
+    // A block can start after the signature, at the brace or at the first statement.
+    let is_signature = |line: &&str| {
+        if path.ends_with(".go") {
+            line.starts_with("func ") || !line.starts_with('\t') && line.contains("func(")
+        } else {
+            line.trim() != "{"
+        }
+    };
+    let Some(index) = before.iter().rposition(is_signature) else {
+        return format!("{path}:{} ({size})", block.start[0]);
+    };
+    format!("{path}:{}: {} ({size})", index + 1, lines[index].trim().trim_end_matches([' ', '{']))
 }
 
 /// Finds source files on this machine.
@@ -168,6 +197,7 @@ impl CoverageSummary {
         for (title, list) in [
             ("Error paths that no run reached", &self.unreached),
             ("Error paths that may not have been reached", &self.uncertain),
+            ("Functions that no run entered", &self.unentered),
             ("Source files that are missing or changed", &self.missing_sources),
         ] {
             if !list.is_empty() {
@@ -185,6 +215,7 @@ impl CoverageSummary {
             "error_paths": self.error_paths,
             "unreached_error_paths": self.unreached.len(),
             "uncertain_error_paths": self.uncertain.len(),
+            "unentered_functions": self.unentered.len(),
             "missing_sources": self.missing_sources.len(),
             "problems": self.problems,
         })
@@ -214,6 +245,13 @@ impl CoverageSummary {
         }
         if self.unreached.len() > PRINTED_PATHS_MAX {
             lines.push(format!("    {ERROR_PATHS_FILE} lists the others"));
+        }
+        if !self.unentered.is_empty() {
+            let count = format_count(self.unentered.len() as u64, "function");
+            lines.push(format!("  never entered: {count}, largest first"));
+        }
+        for function in self.unentered.iter().take(PRINTED_PATHS_MAX) {
+            lines.push(format!("    {}", to_single_line(function)));
         }
         if let Some(name) = self.missing_sources.first() {
             let count = format_count(self.missing_sources.len() as u64, "source file");

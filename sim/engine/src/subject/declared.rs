@@ -1,0 +1,31 @@
+//! What planning and shrinking need to know about the operations that a scenario declares.
+
+use crate::config::scenario::Document;
+use crate::config::scenario::tables::Scenario;
+use serde_json::Value;
+
+/// Interprets the operations in a protocol's configuration, which may declare none.
+#[doc(hidden)]
+pub trait DeclaredOperations {
+    /// Returns the names of the operations, in the order of their statistics.
+    fn names(&self, config: &Value) -> Vec<String>;
+
+    /// Draws the workload settings that `document` leaves open. Returns their keys and values.
+    fn vary(
+        &self,
+        document: &Document,
+        config: &Value,
+        seed: u64,
+        scenario: &mut Scenario,
+    ) -> Vec<(String, String)>;
+
+    /// Returns variants of a listed operation with simpler arguments, the simplest first.
+    fn simplify(&self, config: &Value, operation: &Value) -> Vec<Value>;
+}
+
+/// Returns the name of a declared operation, given its JSON from a plan or a history.
+#[doc(hidden)]
+#[must_use]
+pub fn declared_name(operation: &Value) -> Option<&str> {
+    operation["declared"]["name"].as_str()
+}

@@ -1,0 +1,233 @@
+//! Follows the attempts of each call across nodes and reboots, and decides about retries.
+//!
+//! Invariants: only an idempotent call reaches programs more than once, always with the same
+//! arguments. A call fails only if none of its attempts can take effect.
+
+use super::DeclaredWorkload;
+use super::call::{Arg, Args, Call, CallResult, call_of};
+use super::generator::FIRST_FINAL_ID;
+use crate::client::Outcome;
+use crate::preview;
+use crate::workloads::model::{Answer, WorkloadModel};
+use serde_json::{Value, json};
+use squall::engine::stream::StreamKind;
+use squall::prelude::*;
+use squall::sorted::VecMap;
+use std::collections::BTreeMap;
+
+/// How many attempts of an idempotent call may have unclear results.
+pub(super) const MAX_ATTEMPTS: u32 = 3;
+
+/// What a node does with a client's request.
+pub(crate) enum Attempt {
+    Send(Args),
+    Refuse,
+    /// The request must not be repeated, so the client can only wait for the earlier attempt.
+    Wait,
+}
+
+#[derive(Default)]
+pub(super) struct Journal {
+    /// The calls that have reached a node, in that order.
+    pub(super) records: Vec<Record>,
+    by_request: BTreeMap<(Process, u64), usize>,
+    successes: VecMap<String, Vec<usize>>,
+    /// Whether a final check has got the history, which a delayed request must not extend.
+    is_closed: bool,
+}
+
+pub(super) struct Record {
+    process: Process,
+    pub(super) call: Call,
+    /// The values of the `result` arguments.
+    pub(super) inputs: Args,
+    /// The ids of the calls that `inputs` come from.
+    pub(super) sources: Vec<u64>,
+    pub(super) start: Time,
+    end: Option<Time>,
+    /// The number of attempts that may have taken effect.
+    attempts: u32,
+    has_failed: bool,
+    /// The result of the first successful attempt.
+    pub(super) result: Option<Box<CallResult>>,
+    /// The result of a later attempt, if that is different.
+    pub(super) other_result: Option<Value>,
+}
+
+fn now() -> Time {
+    squall::current().map_or(Time::ZERO, |current| current.time)
+}
+
+impl Journal {
+    /// Returns the indices of an operation's successful records, oldest first.
+    pub(super) fn successes(&self, name: &str) -> &[usize] {
+        self.successes.get(name).map_or(&[], Vec::as_slice)
+    }
+}
+
+impl Record {
+    fn args(&self) -> Args {
+        let mut args = self.call.model_args();
+        for (name, arg) in &self.call.args {
+            let value = match arg {
+                Arg::Value(value) => value.clone(),
+                Arg::Size(size) => {
+                    let id = self.call.reads_back.unwrap_or(self.call.id);
+                    let mut random = Stream::named(id, StreamKind::Workload, name);
+                    let letters = (0..*size).map(|_| char::from(b'a' + random.below(26) as u8));
+                    letters.collect::<String>().into()
+                }
+                Arg::Result { .. } => self.inputs.get(name).cloned().unwrap_or_default(),
+            };
+            args.insert(name.clone(), value);
+        }
+        args
+    }
+
+    fn to_json(&self) -> Value {
+        let status = match self.result {
+            Some(_) => "ok",
+            None if self.has_failed => "fail",
+            None => "unknown",
+        };
+        json!({
+            "client": self.process.to_string(),
+            "op": self.call.name,
+            "args": self.args(),
+            "status": status,
+            "result": self.result.as_ref().map(|result| &result.value),
+            "start_ns": self.start.as_nanos(),
+            "end_ns": self.end.map(Time::as_nanos),
+        })
+    }
+}
+
+impl DeclaredWorkload {
+    pub(crate) fn begin_attempt(
+        &self,
+        request: &Request<WorkloadModel>,
+        note: &mut dyn FnMut(String),
+    ) -> Attempt {
+        let (journal, call) = (&mut *self.journal.borrow_mut(), call_of(request));
+        let next = journal.records.len();
+        let index = *journal.by_request.entry((request.process, request.number)).or_insert(next);
+        if index == next {
+            let record = self.create_record(journal, request, note);
+            journal.records.push(record);
+        }
+        let record = &mut journal.records[index];
+        if record.has_failed {
+            return Attempt::Refuse;
+        }
+        if record.attempts > 0 && !self.declarations[&call.name].idempotent {
+            note("is not sent again, because it is not idempotent".to_string());
+            return Attempt::Wait;
+        }
+        record.attempts += 1;
+        Attempt::Send(record.args())
+    }
+
+    fn create_record(
+        &self,
+        journal: &Journal,
+        request: &Request<WorkloadModel>,
+        note: &mut dyn FnMut(String),
+    ) -> Record {
+        let call = call_of(request).clone();
+        let (mut inputs, mut sources) = (Args::new(), Vec::new());
+        let mut has_failed = journal.is_closed && call.id < FIRST_FINAL_ID;
+        for (name, arg) in &call.args {
+            let Arg::Result { of, id } = arg else { continue };
+            let (_, pointer) =
+                self.declarations[&call.name].args[name].source().unwrap_or_default();
+            let records = journal.successes(of).iter().rev().map(|index| &journal.records[*index]);
+            let mut values = records.filter_map(|record| {
+                let value = record.result.as_ref()?.value.pointer(pointer)?;
+                (!value.is_null()).then_some((record.call.id, value))
+            });
+            let mut found = values.clone().find(|(source, _)| source == id);
+            if call.reads_back != Some(*id) {
+                found = found.or_else(|| values.next());
+            }
+            if let Some((source, value)) = found {
+                note(format!("{name}={}", preview::shorten(&value.to_string())));
+                inputs.insert(name.clone(), value.clone());
+                sources.push(source);
+            } else {
+                note(format!("is not sent, because there is no result `{of}{pointer}`"));
+                has_failed = true;
+            }
+        }
+        Record {
+            process: request.process,
+            call,
+            inputs,
+            sources,
+            start: now(),
+            end: has_failed.then(now),
+            attempts: 0,
+            has_failed,
+            result: None,
+            other_result: None,
+        }
+    }
+
+    /// Records the outcome of an attempt, and returns the outcome that the client gets.
+    pub(crate) fn end_attempt(
+        &self,
+        request: &Request<WorkloadModel>,
+        outcome: Outcome<Answer>,
+    ) -> Outcome<Answer> {
+        let journal = &mut *self.journal.borrow_mut();
+        let index = journal.by_request[&(request.process, request.number)];
+        let record = &mut journal.records[index];
+        let can_retry =
+            self.declarations[&record.call.name].idempotent && record.attempts < MAX_ATTEMPTS;
+        match (outcome, &record.result) {
+            (Outcome::Done(Answer::Declared(result)), None) => {
+                (record.result, record.end) = (Some(result), Some(now()));
+                journal.successes.entry(record.call.name.clone()).or_default().push(index);
+                if record.call.twice && can_retry {
+                    return Outcome::RetryElsewhere;
+                }
+            }
+            (Outcome::Done(Answer::Declared(result)), Some(first))
+                if result.value != first.value =>
+            {
+                record.other_result = Some(result.value);
+            }
+            (Outcome::RetryElsewhere, _) => {
+                record.attempts -= 1;
+                return Outcome::RetryElsewhere;
+            }
+            (Outcome::Refused, None) if record.attempts == 1 => {
+                (record.has_failed, record.end) = (true, Some(now()));
+                return Outcome::Refused;
+            }
+            (Outcome::Unknown, None) if can_retry => return Outcome::RetryElsewhere,
+            _ => {}
+        }
+        let Some(mut result) = record.result.clone() else { return Outcome::Unknown };
+        if result.model.is_some() {
+            result.value = Value::Null;
+        }
+        Outcome::Done(Answer::Declared(result))
+    }
+
+    /// Returns true if any call of the request's operation has returned data.
+    pub(crate) fn has_succeeded(&self, request: &Request<WorkloadModel>) -> bool {
+        let journal = self.journal.borrow();
+        let records = journal.successes(&call_of(request).name).iter();
+        let mut results = records.filter_map(|index| journal.records[*index].result.as_ref());
+        results.any(|result| !result.is_empty())
+    }
+
+    /// Returns the history as JSON, and refuses the workload's requests that have yet to arrive.
+    pub(crate) fn take_history(&self) -> String {
+        let mut journal = self.journal.borrow_mut();
+        journal.is_closed = true;
+        let lines: Vec<String> =
+            journal.records.iter().map(|it| it.to_json().to_string()).collect();
+        format!("[\n{}\n]\n", lines.join(",\n"))
+    }
+}

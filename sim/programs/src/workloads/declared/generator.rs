@@ -1,0 +1,164 @@
+//! Draws the calls of declared operations.
+
+use super::DeclaredWorkload;
+use super::call::{Arg, Call, model_name};
+use crate::config::Argument;
+use crate::server::Service;
+use crate::workloads::generator::Draft;
+use crate::workloads::model::Operation;
+use crate::workloads::{Generator, Workload};
+use squall::check_histories::CounterOp;
+use squall::engine::processes::REFUSABLE_CLASS;
+use squall::engine::stream::StreamKind;
+use squall::prelude::*;
+
+/// The smallest id of a final read or a recovery probe. It fits in an `i32`.
+pub(super) const FIRST_FINAL_ID: u64 = 1_000_000_000;
+/// The difference between the `unique` arguments of one call, which exceeds every id.
+const UNIQUE_STEP: u64 = 10_000_000_000;
+/// One in this many idempotent calls is sent twice.
+const TWICE_ODDS: u64 = 4;
+
+/// Returns an example of each operation of a model, in the order of [`Draft::kind`].
+pub(super) fn model_operations(workload: Option<Workload>) -> Vec<Operation> {
+    let generator = workload.map(|workload| Generator::new(workload, 1));
+    let count = if generator.is_some() { 2 } else { Service::KINDS.len() };
+    let draft = |kind| Draft { kind, seed: 0, value: 1, client: 1, index: 0 };
+    (0..count).map(|kind| draw_model_operation(generator.as_ref(), draft(kind), 1)).collect()
+}
+
+fn draw_model_operation(generator: Option<&Generator>, draft: Draft, keys: u32) -> Operation {
+    if let Some(generator) = generator {
+        return generator.complete(draft);
+    }
+    let Draft { kind, seed, client, index, .. } = draft;
+    let mut random = Stream::named(seed.into(), StreamKind::Workload, "model");
+    let mut source = OperationSource { word: &mut || random.next_u32(), client, index, keys };
+    Operation::Service(Service::generate(kind, &mut source))
+}
+
+/// Returns a number up to `max`, with each number of bits equally likely.
+fn draw_log_uniform(random: &mut Stream, max: u64) -> u64 {
+    let bits = random.below(u64::from(u64::BITS - max.leading_zeros()) + 1);
+    let Some(shift) = bits.checked_sub(1) else { return 0 };
+    let least = 1 << shift;
+    least + random.below(least.min(max - least + 1))
+}
+
+/// Returns a number from `low` to `high`. Half of all draws are boundary values.
+fn draw_integer(random: &mut Stream, low: i64, high: i64) -> i64 {
+    let value = low.saturating_add_unsigned(draw_log_uniform(random, high.abs_diff(low)));
+    let offset = random.below(3) as i64 - 1;
+    let boundary = match random.below(8) {
+        0 => low,
+        1 => high,
+        2 => 0.clamp(low, high),
+        3 => 1 << value.max(1).ilog2(),
+        _ => return value,
+    };
+    boundary.saturating_add(offset).clamp(low, high)
+}
+
+impl DeclaredWorkload {
+    pub(crate) fn generate(&self, draft: Draft) -> Call {
+        let (name, declaration) =
+            self.declarations.iter().nth(draft.kind).expect("kinds are declarations");
+        let mut random = Stream::named(draft.seed.into(), StreamKind::Workload, "call");
+        let mut call = self.draw_arguments(name, draft.value, &mut random);
+        call.twice = declaration.idempotent && random.below(TWICE_ODDS) == 0;
+        let Some(model) = &declaration.model else { return call };
+        let examples = model_operations(self.workload);
+        let mut kinds = (0..examples.len()).filter(|it| model_name(&examples[*it]) == *model);
+        // `txn` names two kinds, of which the first only reads.
+        let kind = if random.below(5) == 0 { kinds.next() } else { kinds.next_back() };
+        let draft = Draft { kind: kind.expect("`model` has been validated"), ..draft };
+        let mut operation = draw_model_operation(self.generator.as_ref(), draft, self.keys);
+        if let Operation::Counter(CounterOp::Add(amount)) = &mut operation
+            && !declaration.sends("value")
+        {
+            *amount = 1;
+        }
+        Call { model: Some(operation), ..call }
+    }
+
+    /// Returns the call for a final read, or a recovery probe that resembles `operation`.
+    pub(crate) fn generate_final(&self, operation: Operation, client: u32, index: usize) -> Call {
+        let number = FIRST_FINAL_ID / 1000 + index as u64;
+        let value =
+            OperationSource { word: &mut || 0, client, index: number, keys: 1 }.unique_value();
+        let mut random = Stream::new(self.seed, StreamKind::Workload, value);
+        let draft = Draft { kind: 0, seed: random.next_u32(), value, client, index: number };
+        let model = match operation.call() {
+            None => operation,
+            Some(call) if call.reads_back.is_some() => return Call { id: value, ..call.clone() },
+            Some(_) if operation.class() == REFUSABLE_CLASS => {
+                let kind = self.enabled[index % self.enabled.len()];
+                return Call { twice: false, ..self.generate(Draft { kind, ..draft }) };
+            }
+            Some(call) => {
+                let model = match operation.modelled() {
+                    // The same transfer could fail again and again for lack of money.
+                    Operation::Bank(_) if operation.writes() => {
+                        draw_model_operation(self.generator.as_ref(), Draft { kind: 1, ..draft }, 1)
+                    }
+                    model => model.probe(client, value),
+                };
+                return Call {
+                    model: Some(model),
+                    ..self.draw_arguments(&call.name, value, &mut random)
+                };
+            }
+        };
+        let wanted = Some(model_name(&model));
+        let readers =
+            self.declarations.iter().enumerate().filter(|(_, (_, it))| it.model == wanted);
+        let reader =
+            readers.min_by_key(|(kind, (_, it))| (!self.enabled.contains(kind), it.args.len()));
+        let (_, (name, _)) = reader.expect("validation requires an operation for final reads");
+        Call { model: Some(model), ..self.draw_arguments(name, value, &mut random) }
+    }
+
+    pub(super) fn draw_arguments(&self, name: &str, id: u64, random: &mut Stream) -> Call {
+        let mut unique = id;
+        let mut draw = |argument: &Argument| {
+            let (low, high) = argument.bounds().unwrap_or_default();
+            Arg::Value(match argument {
+                Argument::Key => Key(random.below(self.keys.into()) as u32).to_string().into(),
+                Argument::Unique => {
+                    unique += UNIQUE_STEP;
+                    (unique - UNIQUE_STEP).into()
+                }
+                Argument::Range(_) => draw_integer(random, low, high).into(),
+                Argument::Choice(values) => {
+                    values[random.below(values.len() as u64) as usize].clone()
+                }
+                Argument::Size(_) => {
+                    let (low, high) = self.narrow_sizes(name, low, high);
+                    return Arg::Size(draw_integer(random, low, high) as u32);
+                }
+                Argument::Result(_) => {
+                    let (of, _) = argument.source().unwrap_or_default();
+                    return Arg::Result { of: of.to_string(), id: self.draw_source(of, random) };
+                }
+            })
+        };
+        let args = self.declarations[name].args.iter().map(|(name, it)| (name.clone(), draw(it)));
+        let (name, args) = (name.to_string(), args.collect());
+        Call { name, id, model: None, args, twice: false, reads_back: None }
+    }
+
+    /// Returns the sizes of an operation in this run: only small ones, only large ones or all.
+    fn narrow_sizes(&self, name: &str, low: i64, high: i64) -> (i64, i64) {
+        let mut random = Stream::named(self.seed, StreamKind::Vary, &format!("sizes of {name}"));
+        let limit = draw_integer(&mut random, low, high);
+        [(low, limit), (limit, high), (low, high)][random.below(3) as usize]
+    }
+
+    /// Returns the id of a successful call, more often a recent one, or 0 if there is none.
+    fn draw_source(&self, name: &str, random: &mut Stream) -> u64 {
+        let journal = self.journal.borrow();
+        let Some(oldest) = journal.successes(name).len().checked_sub(1) else { return 0 };
+        let age = draw_log_uniform(random, oldest as u64) as usize;
+        journal.records[journal.successes(name)[oldest - age]].call.id
+    }
+}

@@ -1,0 +1,61 @@
+//! The operations of `[config.operations]`.
+//!
+//! A [`Call`] is plain data in the plan and the history. Its arguments get their final values when
+//! it reaches a node, so a call that uses an earlier result stays valid while a plan is shrunk.
+
+mod attempts;
+mod call;
+mod generator;
+mod http;
+mod properties;
+mod settings;
+mod variation;
+
+pub(crate) use attempts::Attempt;
+pub(crate) use call::{Args, Call, CallResult, call_of};
+pub(crate) use settings::{apply_defaults, validate, validate_plan, with_default_clients};
+pub(crate) use variation::Variation;
+
+use super::{Generator, Workload};
+use crate::config::{Config, Declarations};
+use attempts::Journal;
+use squall::engine::plan::Plan;
+use squall::prelude::Time;
+use std::cell::RefCell;
+
+/// The declared operations of one run.
+pub(crate) struct DeclaredWorkload {
+    declarations: Declarations,
+    workload: Option<Workload>,
+    /// The generator of `workload`. The default model needs none.
+    generator: Option<Generator>,
+    seed: u64,
+    keys: u32,
+    calm_start: Time,
+    /// The indices of the operations that the scenario has not switched off.
+    enabled: Vec<usize>,
+    journal: RefCell<Journal>,
+}
+
+impl DeclaredWorkload {
+    /// Returns `None` if `config` declares no operation.
+    pub(crate) fn new(plan: &Plan, config: Config) -> Option<DeclaredWorkload> {
+        if config.operations.is_empty() {
+            return None;
+        }
+        let (mix, keys) = (&plan.workload.mix, plan.workload.keys);
+        let is_open = mix.is_empty() || plan.varied.iter().any(|(key, _)| key == "workload.mix");
+        let names = config.operations.keys().enumerate();
+        let enabled = names.filter(|(_, name)| is_open || mix.get(*name) > Some(&0));
+        Some(DeclaredWorkload {
+            enabled: enabled.map(|(index, _)| index).collect(),
+            declarations: config.operations,
+            workload: config.workload,
+            generator: config.workload.map(|workload| Generator::new(workload, keys)),
+            seed: plan.seed,
+            keys,
+            calm_start: Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm),
+            journal: RefCell::default(),
+        })
+    }
+}
