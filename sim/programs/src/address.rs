@@ -26,6 +26,8 @@ pub(crate) struct Addresses {
     current: VecMap<NodeId, Ipv4Addr>,
     published: VecMap<NodeId, Ipv4Addr>,
     aliases: Vec<(NodeId, String)>,
+    /// The former addresses to which connections fail, rather than time out.
+    pub(crate) unreachable: Vec<Ipv4Addr>,
     version: u32,
 }
 

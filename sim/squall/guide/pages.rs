@@ -44,6 +44,7 @@ pages! {
     "real programs" {
         programs "programs": "the main scenario keys for real programs"
         verdicts "verdicts": "when a run of real programs fails, and its table of requests"
+        recovery "recovery": "load without test code: published ports, requests and existing tests"
         images "images": "container images as nodes"
         compose "compose": "Compose projects and Antithesis test templates"
         external_services "external-services": "mocks of external APIs, certificates and the date"

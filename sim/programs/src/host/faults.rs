@@ -12,7 +12,7 @@ pub(super) fn apply(machine: &mut Machine, run: &Run, notice: &FaultNotice) -> K
             network_faults::apply_connection(machine, run, notice, table)
         }
         KindSpec::Dns(table) => network_faults::apply_dns(machine, run, notice, table),
-        KindSpec::Address(_) => network_faults::apply_address(machine, run, notice),
+        KindSpec::Address(table) => network_faults::apply_address(machine, run, notice, &table),
         _ => super::local_faults::apply(machine, run, notice)
             .unwrap_or_else(|| machine.run_kernel(run, Vec::new())),
     }

@@ -67,6 +67,7 @@ pub(super) fn apply_address(
     machine: &mut Machine,
     run: &Run,
     notice: &FaultNotice,
+    table: &fault::Address,
 ) -> KernelActivity {
     let mut activity = machine.run_kernel(run, Vec::new());
     let (node, mut addresses) = (machine.id(), run.addresses.borrow_mut());
@@ -75,6 +76,8 @@ pub(super) fn apply_address(
         let old = addresses.current(node);
         addresses.renew(node);
         let (name, new) = (run.roster.name(node), addresses.current(node));
+        addresses.unreachable.extend(table.unreachable.then_some(old));
+        addresses.unreachable.retain(|address| *address != new);
         activity.note = Some(if old == new {
             format!("{name} keeps its fixed address {old}")
         } else {
@@ -159,6 +162,7 @@ impl NetworkFaults {
         }
         rules.groups = run.containers.borrow().network_groups(addresses);
         rules.fixed_addresses = addresses.fixed();
+        rules.unreachable.clone_from(&addresses.unreachable);
         rules.hosts = stale.cloned().unwrap_or_else(|| hosts_file(&run.roster, addresses));
         rules
     }

@@ -545,7 +545,10 @@ impl Supervisor {
             }
             ProcessEvent::Exited(process) => {
                 health.panics.discard_uncaught(self.node, process.pid);
-                health.exits.count(self.node, &process.name, &process.status);
+                // The commands of entrypoint scripts would crowd out all other processes.
+                if self.is_ready || process.status != ExitStatus::Code(0) {
+                    health.exits.count(self.node, &process.name, &process.status);
+                }
             }
             _ => {}
         }

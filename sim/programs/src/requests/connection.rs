@@ -18,6 +18,11 @@ pub(crate) enum Route {
 }
 
 impl Route {
+    /// Returns true for a route of HTTP or gRPC, which has a method and a path.
+    pub(crate) fn is_http(&self) -> bool {
+        matches!(self, Route::Named(name) if name.contains(' '))
+    }
+
     pub(crate) fn name(&self) -> &str {
         match self {
             Route::Connect => "(failed connections)",
@@ -63,6 +68,7 @@ impl Exchange {
             TapEnd::Refused => "connection refused",
             TapEnd::Reset => "connection reset",
             TapEnd::TimedOut => "connection timed out",
+            TapEnd::Unreachable => "no route to host",
         };
         self.is_truncated = self.last_data.is_some();
         self.status = Status::Failed(problem.to_string());

@@ -3,6 +3,7 @@
 mod checksums;
 mod control;
 mod inspect;
+mod load_generators;
 mod plan_config;
 mod unused_properties;
 
@@ -310,8 +311,15 @@ fn start_run<P: ProgramProtocol>(
     tracker: Option<&Rc<dyn HandlerTracker>>,
 ) -> Result<StartedRun<P>, PlanError> {
     require_installed(check_needs(plan))?;
-    let SplitPlan { plan, mut tracing, delay_script, test_commands, has_durable_start, .. } =
-        SplitPlan::new(plan)?;
+    let SplitPlan {
+        mut plan,
+        spares_load,
+        mut tracing,
+        delay_script,
+        test_commands,
+        has_durable_start,
+        ..
+    } = SplitPlan::new(plan)?;
     let config = plan_config::parse::<P>(&plan.config)?;
     let mut programs = image::complete_all(P::programs(&config))?;
     for restart in plan.faults.iter().filter_map(|fault| fault.restart.as_ref()) {
@@ -343,6 +351,9 @@ fn start_run<P: ProgramProtocol>(
     }
     if has_durable_start {
         run.sync_containers(&programs);
+    }
+    if spares_load && run.has_prelude {
+        load_generators::spare_observed(&mut plan, &programs, &run);
     }
     run.cluster().begin_run();
     Ok(StartedRun { plan, config, programs, run })
@@ -454,6 +465,9 @@ fn resolve_host_files<P: ProgramProtocol>(
     }
     let initial = P::programs(&parse(&configs[0])?);
     plan_config::prepare_containers(&mut base, &initial, scenario, &mut checksums)?;
+    if load_generators::spare_declared(scenario, &P::programs(config)) {
+        base[plan_config::SPARES_LOAD_KEY] = true.into();
+    }
     debug_assert!(base.get(CHECKSUMS_KEY).is_none(), "`[config]` has a key that plans reserve");
     base[CHECKSUMS_KEY] = Value::from_iter(checksums);
     plan_config::add_defaults(&mut base, scenario, &P::programs(config));

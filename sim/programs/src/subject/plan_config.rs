@@ -26,6 +26,8 @@ const NAME_SERVER_KEY: &str = "name_server";
 const SHUFFLE_KEY: &str = "shuffles_addresses";
 /// The commands of all test templates, which the shrinker edits.
 pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
+/// Set if generated faults spare the services that turn out to be load generators.
+pub(super) const SPARES_LOAD_KEY: &str = "spares_load";
 pub(super) const STRACE_KEY: &str = "strace";
 /// Set if what containers write before time 0 is durable. Plans of earlier releases lack this key.
 const DURABLE_START_KEY: &str = "durable_start";
@@ -46,6 +48,7 @@ pub(super) struct SplitPlan {
     pub(super) tracing: TracerOptions,
     pub(super) delay_script: Option<DelayScript>,
     pub(super) test_commands: Vec<TestCommand>,
+    pub(super) spares_load: bool,
 }
 
 impl SplitPlan {
@@ -63,6 +66,7 @@ impl SplitPlan {
         };
         let delay_script = take_key(&mut plan.config, DelayScript::KEY)?;
         let test_commands = take_key(&mut plan.config, TEST_COMMANDS_KEY)?;
+        let spares_load = take_key(&mut plan.config, SPARES_LOAD_KEY)?;
         // Expand `{needs.NAME}` only now. Stored plans keep the placeholders, so that they run
         // wherever the software is installed.
         let needs = declared_needs(&plan.config);
@@ -71,7 +75,15 @@ impl SplitPlan {
         for value in restarts.flat_map(|restart| restart.config.values_mut()) {
             needs::expand(value, &needs);
         }
-        Ok(SplitPlan { plan, checksums, has_durable_start, tracing, delay_script, test_commands })
+        Ok(SplitPlan {
+            spares_load,
+            plan,
+            checksums,
+            has_durable_start,
+            tracing,
+            delay_script,
+            test_commands,
+        })
     }
 }
 

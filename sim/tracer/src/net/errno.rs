@@ -18,6 +18,7 @@ pub(crate) enum NetError {
     NotConnected = 107,
     TimedOut = 110,
     Refused = 111,
+    HostUnreachable = 113,
     Already = 114,
     InProgress = 115,
 }

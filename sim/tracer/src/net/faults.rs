@@ -66,6 +66,9 @@ pub struct NetworkRules {
     pub groups: Vec<NetworkGroup>,
     /// The addresses of nodes that need not be in 10.0.0.0/8, nor outside the clients' network.
     pub fixed_addresses: Vec<Ipv4Addr>,
+    /// The addresses for which ARP gets no answer.
+    #[doc(hidden)]
+    pub unreachable: Vec<Ipv4Addr>,
 }
 
 /// An effect of a network fault.

@@ -80,6 +80,8 @@ pub(crate) struct Stack {
     pub(super) address: Ipv4Addr,
     /// See [`NetworkRules::fixed_addresses`].
     pub(super) fixed_addresses: Vec<Ipv4Addr>,
+    /// See [`NetworkRules::unreachable`].
+    pub(super) unreachable: Vec<Ipv4Addr>,
     pub(super) groups: Vec<NetworkGroup>,
     pub(super) settings: TcpSettings,
     pub(super) random: Random,
@@ -121,6 +123,7 @@ impl Stack {
         Stack {
             address,
             fixed_addresses: Vec::new(),
+            unreachable: Vec::new(),
             groups: Vec::new(),
             // Both settings must be at least 1. A zero timeout would make the timer fire forever,
             // and a zero limit would prevent all sending.
@@ -173,6 +176,7 @@ impl Stack {
         (self.name_server.hosts, self.name_server.faults) = (rules.hosts, rules.dns);
         self.middlebox.cuts = rules.cuts;
         self.fixed_addresses = rules.fixed_addresses;
+        self.unreachable = rules.unreachable;
         self.groups = rules.groups;
     }
 

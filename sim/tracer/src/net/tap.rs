@@ -36,6 +36,7 @@ pub enum TapEnd {
     Refused,
     Reset,
     TimedOut,
+    Unreachable,
     /// The connection goes on, but has carried too much data to be reported.
     Overflow,
 }
@@ -46,6 +47,7 @@ impl TapEnd {
             None => TapEnd::ServerClosed,
             Some(NetError::Refused) => TapEnd::Refused,
             Some(NetError::TimedOut) => TapEnd::TimedOut,
+            Some(NetError::HostUnreachable) => TapEnd::Unreachable,
             Some(_) => TapEnd::Reset,
         }
     }

@@ -17,6 +17,9 @@ const ORPHAN_TIMEOUT: u64 = 102_200_000_000;
 /// The maximum number of SYN-ACK retransmissions (`net.ipv4.tcp_synack_retries`).
 const SYN_ACK_RETRIES: u32 = 5;
 
+/// ARP gives up after 3 s, which is when a SYN is retransmitted for the second time.
+const ARP_FAILURE_RETRIES: u32 = 2;
+
 #[derive(Clone, Debug)]
 struct TimeWait {
     connection: ConnectionId,
@@ -162,6 +165,11 @@ impl Stack {
                 if socket.outgoing { socket.options.syn_retries } else { SYN_ACK_RETRIES };
             if socket.sender.backoff > retries {
                 return self.end_connection(id, Some(NetError::TimedOut));
+            }
+            if socket.sender.backoff >= ARP_FAILURE_RETRIES
+                && self.unreachable.contains(socket.remote().ip())
+            {
+                return self.end_connection(id, Some(NetError::HostUnreachable));
             }
             return self.send_handshake(id);
         }

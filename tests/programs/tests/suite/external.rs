@@ -1,6 +1,6 @@
 //! Tests of the external client and of ordinary tests, and of the run without faults behind both.
 
-use crate::harness::printed;
+use crate::harness::{printed, run_ok};
 use crate::health::{Run, SERVER};
 use squall::prelude::Span;
 
@@ -15,6 +15,8 @@ tests![
     declared_requests_work_in_any_scenario,
     ordinary_test_may_fail_only_during_the_faults,
     job_may_exit_but_a_worker_may_not,
+    chaos_spares_only_load_generators,
+    old_address_is_unreachable_if_the_fault_says_so,
     invalid_requests_are_refused,
 ];
 
@@ -200,6 +202,43 @@ fn job_may_exit_but_a_worker_may_not() {
         "keeps running in the same run without faults; its last lines: done",
     );
     run("$S listen sleep 8 exit 0").assert_violates("runs/ended", "ended with status 0");
+}
+
+fn chaos_spares_only_load_generators() {
+    for (script, test, is_spared) in [
+        ("while sleep 1; do $S get {ip.web1} exit 0; done", false, true),
+        ("true", true, true),
+        ("$S sleep 1 listen get {ip.web1}", false, false),
+        ("$S sleep 1 to {ip.web1} redis 99 LPOP q", false, false),
+    ] {
+        let keys = &format!(
+            "[config.programs.job]\nready = {{ settles = '3s', completes = true }}\ntest = {test}
+            command = ['sh', '-c', '{script}']"
+        );
+        let faults = "[chaos]\ncrash = { every = '1s', down = '100ms' }";
+        let site = Site { nodes: "web = 1, job = 1", keys, faults, checks: "", ..SITE };
+        let report = run_ok("external-spared", 1, &site.scenario(SERVE));
+        let strikes = report["outcome"]["strikes"].as_array().expect("the run has faults");
+        assert!(strikes.iter().any(|it| it["whom"] == "web1"), "{strikes:?}");
+        assert_eq!(strikes.iter().all(|it| it["whom"] != "job1"), is_spared, "{script}");
+    }
+}
+
+/// On a veth pair, Linux fails a connection to an unused address with EHOSTUNREACH after 3.1 s.
+fn old_address_is_unreachable_if_the_fault_says_so() {
+    for (unreachable, timeout, error) in [
+        (true, "3.2", "no route to host"),
+        (true, "2.9", "the client gave up"),
+        (false, "3.2", "the client gave up"),
+    ] {
+        let script = format!("sleep 5; timeout {timeout} $S get {{ip.web1}}; exec $S");
+        let keys = &format!("[config.programs.user]\ncommand = ['sh', '-c', '{script}']");
+        let faults =
+            &format!("[[faults]]\nat = '1s'\nnodes = 'web1'\naddress.unreachable = {unreachable}");
+        let site = Site { nodes: "web = 1, user = 1", keys, faults, checks: "", ..SITE };
+        let row = site.run("unreachable", SERVE).row("(failed connections)");
+        assert_eq!(row.last_error.as_deref(), Some(error), "{script}");
+    }
 }
 
 fn invalid_requests_are_refused() {

@@ -25,11 +25,18 @@ pub struct Address {
     pub down: SpanRange,
     /// How long after a node's start its name still has the old address.
     pub dns_delay: SpanRange,
+    /// Whether a connection to the old address fails after 3s, as on a Docker bridge.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unreachable: bool,
 }
 
 impl Default for Address {
     fn default() -> Address {
-        Address { down: SpanRange::exactly(Span::secs(1)), dns_delay: SpanRange::default() }
+        Address {
+            down: SpanRange::exactly(Span::secs(1)),
+            dns_delay: SpanRange::default(),
+            unreachable: false,
+        }
     }
 }
 
@@ -141,6 +148,9 @@ pub struct ChaosAddress {
     /// How long after a node's start its name still has the old address.
     #[serde(default)]
     pub dns_delay: SpanRange,
+    /// Whether a connection to the old address fails after 3s, as on a Docker bridge.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unreachable: bool,
     /// The possible scopes of a fault, one of which is chosen at random each time. Default: one
     /// node. More than a minority needs a `[budget]` that allows it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -177,7 +187,11 @@ impl FaultGenerator for ChaosAddress {
                 node.map(|node| Target::One(context.roster.name(node)))
             };
             let Some(target) = target else { continue };
-            let address = Address { down: SpanRange::exactly(down), dns_delay };
+            let address = Address {
+                down: SpanRange::exactly(down),
+                dns_delay,
+                unreachable: self.unreachable,
+            };
             faults.push(Fault {
                 name: named_fault("address", faults.len()).name,
                 at: Some(SpanRange::exactly(at)),
