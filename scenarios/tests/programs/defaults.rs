@@ -116,6 +116,8 @@ pub(crate) fn known_assertion_hides_no_later_one() {
     let output = project.expect(1, &format!("{sweep} {bug} --out third"));
     assert_mentions(&output, &["\"late\" is false"]);
     project.expect(1, "merge third --out merged");
+    let output = project.expect(1, &format!("run compose.yaml --seeds 2 {bug}"));
+    assert_mentions(&output, &["2 of 2 seeds failed", "\"late\" is false"]);
 }
 
 pub(crate) fn resolver_knows_containers_shuffles_replicas_and_lists_unknown_names() {

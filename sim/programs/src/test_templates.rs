@@ -112,6 +112,13 @@ pub(crate) fn discover(
     Ok(commands)
 }
 
+/// Returns true if an image has a directory that Antithesis reads, even without test templates.
+pub(crate) fn has_harness_files(config: &Config) -> bool {
+    let mut images = config.programs.values().filter_map(|program| image::of(program).ok()?);
+    let has = |image: &Image, path: &str| image.host_path(path).is_ok_and(|it| it.is_dir());
+    images.any(|it| has(&it, "/symbols") || has(&it, "/opt/antithesis/catalog"))
+}
+
 fn list_commands(kind: &str, program: &Program, duration: Span) -> io::Result<Vec<TestCommand>> {
     let setting = program.test_templates.as_deref();
     if setting == Some("") || setting.is_none() && !program.has_image() {

@@ -179,9 +179,6 @@ pub(crate) fn health_check_decides_readiness() {
     project.configure(&format!("{}\n{lost}", keys(60)));
     let report = project.squall("run it.toml --seed 1 --set cluster.nodes=3", 0);
     assert!(report.contains("while a node was missing, n1 was unhealthy"), "{report}");
-    let job = "image = 'image'\ncommand = ['ls']\nhealthcheck = false\nready.completes = true";
-    let warns = |keys: &str| project.run(keys, 0).squall.contains("counts as a one-shot job");
-    assert!(!warns(job) && warns(&format!("{job}\nready.settles = '2s'")));
     let once = "healthcheck = false\nready.command = ['ls', '/tmp/up']";
     project.run(&format!("{}\n{once}", keys(60)), 0);
 }

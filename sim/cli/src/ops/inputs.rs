@@ -178,7 +178,7 @@ fn load_compose_project(
     let translate = |runtime| compose::translate(Path::new(path), runtime, console.environment);
     let mut project = translate(Runtime::Images)?;
     let mut document = Document::parse(path, &project.text)?;
-    if has_test_templates(catalogue, &document) {
+    if is_harness(catalogue, &document) {
         project = translate(Runtime::Harness)?;
         document = Document::parse(path, &project.text)?;
     }
@@ -192,7 +192,7 @@ fn load_compose_project(
 }
 
 /// Looks into the images and mounts of a project. Its errors are reported when it is planned.
-fn has_test_templates(catalogue: &Catalogue, document: &Document) -> bool {
+fn is_harness(catalogue: &Catalogue, document: &Document) -> bool {
     // The adjustments in `x-squall` may be valid only for the faults of a harness.
     let mut document = document.clone();
     let subject = document.set("chaos={}").and_then(|()| find_subject(catalogue, &document));

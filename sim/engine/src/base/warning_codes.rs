@@ -189,8 +189,8 @@ warning_codes! {
     /// A real program stores to large mapped files, so a power loss keeps only sampled versions of
     /// their unsynced pages.
     SampledStores = "sampled-stores", Warning;
-    /// A real program syncs files in a directory that each boot resets. Add it to `volumes` if the
-    /// files must last.
+    /// A real program syncs files outside `volumes`, where a boot resets them or disk faults leave
+    /// them alone.
     SyncOutsideVolume = "sync-outside-volume", Warning;
     /// A yield point is in a very long loop. If the point is inside a spin lock, other threads
     /// starve.

@@ -69,6 +69,12 @@ pub trait SweepEnvironment: Sync {
     /// finished or abandoned that task.
     fn set_current_task(&self, _thread: usize, _: Option<Task>) {}
 
+    /// Returns true if a plan is rerun for each failure after its first, to give that a repro.
+    #[doc(hidden)]
+    fn reruns_later_failures(&self) -> bool {
+        true
+    }
+
     /// Returns the collector for the code coverage of real programs, if that is to be measured.
     #[doc(hidden)]
     fn code_coverage(&self) -> Option<&Collector> {
@@ -274,7 +280,9 @@ impl SharedState<'_> {
         if let Some(finding) = Finding::from_run(&variant.called, &finished) {
             self.record_finding(variant, finding, &finished.plan, &self.sweep.sets)?;
         }
-        self.record_later_failures(worker, task, &finished, watchdog)?;
+        if self.host.reruns_later_failures() {
+            self.record_later_failures(worker, task, &finished, watchdog)?;
+        }
         if strategy.generation().is_some() {
             lock(&worker.feedback).push(strategy.lesson(task, &finished, states));
         }

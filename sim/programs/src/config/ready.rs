@@ -34,8 +34,8 @@ pub(crate) struct Ready {
     /// The program is ready when it exits with status 0, and then never starts again.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) completes: bool,
-    /// The program is ready when it listens on any port, or has run for this long. The health check
-    /// of its image takes precedence.
+    /// The program is ready when it listens on a port that other nodes can reach, or has run for
+    /// this long. The health check of its image takes precedence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) settles: Option<NonZeroSpan>,
     /// How long one probe may take. Default: 5s, or 30s with `image`.

@@ -5,8 +5,10 @@ use super::{LateFailure, Moment, Timeline, replicas_of};
 use crate::config::{Config, kind_of};
 use crate::external::{Origin, Route, short_name};
 use crate::host::Run;
-use crate::requests::{Sample, Status, count_samples};
+use crate::requests::{Sample, Status, Table, count_samples};
+use squall::engine::plan::Plan;
 use squall::engine::run::Outcome;
+use squall::engine::scenario::fault::{ConnectionAction, KindSpec};
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::{Outage, ProtocolWarning, RouteAvailability, RouteStats};
 use squall::engine::storm::Injection;
@@ -15,6 +17,8 @@ use std::ops::Range;
 
 pub(super) struct Availability<'a> {
     run: &'a Run,
+    plan: &'a Plan,
+    table: &'a Table,
     pub(super) routes: Vec<Route>,
     /// The faults that had an effect.
     faults: Vec<Injection>,
@@ -22,31 +26,43 @@ pub(super) struct Availability<'a> {
 }
 
 impl<'a> Availability<'a> {
-    pub(super) fn new(run: &'a Run, outcome: &Outcome) -> Availability<'a> {
+    pub(super) fn new(
+        run: &'a Run,
+        plan: &'a Plan,
+        table: &'a Table,
+        outcome: &Outcome,
+    ) -> Availability<'a> {
         let faults = outcome.strikes.iter().filter(|it| outcome.why_not_injected(it).is_none());
         let routes = run.external().finish(run);
-        Availability { run, routes, faults: faults.cloned().collect(), end: outcome.simulated }
+        Availability {
+            run,
+            plan,
+            table,
+            routes,
+            faults: faults.cloned().collect(),
+            end: outcome.simulated,
+        }
     }
 
     pub(super) fn name(&self, route: &Route) -> String {
         route.name(&short_name(route.node, &self.run.roster))
     }
 
-    pub(super) fn stats(&self, seed: u64) -> Vec<RouteStats> {
+    pub(super) fn stats(&self) -> Vec<RouteStats> {
         let summarize = |route: &Route| RouteStats {
             client: "outside".to_string(),
             server: self.run.roster.name(route.node),
             port: route.port,
             route: route.line(),
             is_load: true,
-            availability: Some(self.measure(route, seed)),
+            availability: Some(self.measure(route)),
             ..count_samples(&route.samples)
         };
         self.routes.iter().filter(|it| !it.samples.is_empty()).map(summarize).collect()
     }
 
     /// A route is unavailable from the start of a failed request to that of the next one.
-    fn measure(&self, route: &Route, seed: u64) -> RouteAvailability {
+    fn measure(&self, route: &Route) -> RouteAvailability {
         let (samples, mut first) = (&route.samples, 0);
         let (name, observed) = (self.name(route), self.end.since(samples[0].sent));
         let mut result = RouteAvailability { name, observed, ..RouteAvailability::default() };
@@ -56,7 +72,7 @@ impl<'a> Availability<'a> {
                 let length = samples.get(next).map_or(self.end, |it| it.sent).since(start);
                 let fault = self.preceding_fault(route, first).map(|it| self.describe(it));
                 result.unavailable += length;
-                let outage = Some(Outage { length, seed, start, fault });
+                let outage = Some(Outage { length, seed: self.plan.seed, start, fault });
                 result.longest_outage = result.longest_outage.max(outage);
             }
             first = next;
@@ -80,13 +96,17 @@ impl<'a> Availability<'a> {
         let roster = &self.run.roster;
         let target = roster.find(&fault.whom).filter(|it| !it.is_client());
         let whom = target.map_or_else(|| fault.whom.clone(), |node| short_name(node, roster));
-        let text = match fault.kind.as_str() {
-            "address" => format!("{whom} got a new address"),
-            "crash" => format!("{whom} crashed"),
-            "restart" => format!("{whom} was restarted"),
-            "pause" => format!("{whom} was paused"),
-            "connection" => format!("connections of {whom} broke"),
-            kind => format!("the fault \"{kind} {whom}\""),
+        let kind = self.plan.faults.get(fault.number as usize).map(|it| it.spec().kind);
+        let text = match kind {
+            Some(KindSpec::Address(_)) => format!("{whom} got a new address"),
+            Some(KindSpec::Crash(_)) => format!("{whom} crashed"),
+            Some(KindSpec::Restart(_)) => format!("{whom} was restarted"),
+            Some(KindSpec::Pause(_)) => format!("{whom} was paused"),
+            Some(KindSpec::Connection(table)) if table.action == ConnectionAction::Drop => {
+                format!("connections of {whom} were silently dropped")
+            }
+            Some(KindSpec::Connection(_)) => format!("connections of {whom} were reset"),
+            _ => format!("the fault \"{} {whom}\"", fault.kind),
         };
         format!("{text} at {}", format_seconds(fault.at))
     }
@@ -141,8 +161,10 @@ impl<'a> Availability<'a> {
         } else {
             format!("has failed ({error})")
         };
-        let stale = self.run.health().requests.stale_address;
-        let stale = stale.filter(|it| times.faults_end + limit / 2 <= it.used_at);
+        let stale = self.table.downstream_of(route.node).into_iter().find_map(|node| {
+            let stale = self.run.health().requests.stale_addresses.get(&node).copied();
+            stale.filter(|it| times.faults_end + limit / 2 <= it.used_at)
+        });
         let moved = self.faults.iter().find(|it| {
             it.kind == "address"
                 && stale.is_some_and(|stale| roster.find(&it.whom) == Some(stale.owner))

@@ -151,8 +151,8 @@ pub(crate) fn update_outcome(
 ) -> Findings {
     let (timeline, roster) = (Timeline::new(run, config, outcome), &run.roster);
     let table = run.health().requests.finish();
-    let external = Availability::new(run, outcome);
-    let requests = [external.stats(plan.seed), table.stats(roster)].concat();
+    let external = Availability::new(run, plan, &table, outcome);
+    let requests = [external.stats(), table.stats(roster)].concat();
     let ended_processes = run.health().exits.list(roster);
     let repeated_lines = run.health().repeats.list(roster);
     outcome.stats.set_client_errors(&run.health().client_errors);

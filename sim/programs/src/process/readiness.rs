@@ -109,6 +109,7 @@ impl Readiness {
     /// condition, an open port only schedules the first probe.
     pub(super) fn observe_port_and_output(
         &mut self,
+        run: &Run,
         now: Now,
         response: &Response,
         job: &Job,
@@ -117,7 +118,9 @@ impl Readiness {
         self.ports.extend(&response.listening);
         if let Some(at) = self.settles_at {
             self.has_settled = at <= now.monotonic;
-            return self.has_settled || !response.listening.is_empty();
+            // The entrypoints of databases initialise them through a temporary server on loopback.
+            let is_reachable = run.health().network.is_reachable(self.node);
+            return self.has_settled || is_reachable && !response.listening.is_empty();
         }
         let listens = self.condition.port.is_some_and(|port| response.listening.contains(&port));
         if self.condition.http.is_some() {

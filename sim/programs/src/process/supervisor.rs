@@ -227,8 +227,9 @@ impl Supervisor {
         if !self.is_halting {
             self.observe_init(run, now, seen);
             self.observe_assignments(run, now, seen);
+            let was_ready = self.is_ready;
             self.observe_readiness(run, now, seen, lines);
-            self.observe_processes(run, now, seen);
+            self.observe_processes(run, now, seen, was_ready);
         }
         if self.is_running() && self.job.exceeds_output_limit() {
             self.fail(run, "ended", describe_overflow());
@@ -485,7 +486,7 @@ impl Supervisor {
         let Some(readiness) = &mut self.readiness else { return };
         let is_announced = self.config.ready.as_ref().is_some_and(|ready| ready.setup_complete)
             && run.assertions.is_setup_complete(self.node);
-        let is_met = readiness.observe_port_and_output(now, seen, &self.job, lines)
+        let is_met = readiness.observe_port_and_output(run, now, seen, &self.job, lines)
             | readiness.observe(now, seen, &mut self.inputs);
         if (is_met || is_announced) && is_running {
             if readiness.has_settled && !self.server.has_bound {
@@ -509,13 +510,13 @@ impl Supervisor {
         }
     }
 
-    fn observe_processes(&mut self, run: &Run, now: Now, response: &Response) {
+    fn observe_processes(&mut self, run: &Run, now: Now, response: &Response, was_ready: bool) {
         for (job, event) in &response.processes {
             if *job != self.job.id || !self.is_running() || self.is_halting {
                 continue;
             }
             let change = self.server.observe(event, now);
-            self.record_evidence(run, event);
+            self.record_evidence(run, event, was_ready);
             match change {
                 None => {}
                 Some(Change::Ended(exit)) => self.on_exit(run, now, exit),
@@ -536,7 +537,7 @@ impl Supervisor {
     }
 
     /// Passes an event of one of the program's processes to the checks of the run's health.
-    fn record_evidence(&self, run: &Run, event: &ProcessEvent) {
+    fn record_evidence(&self, run: &Run, event: &ProcessEvent, was_ready: bool) {
         let mut health = run.health();
         health.exits.set_missing(self.node, self.job.id, self.server.describe_missing());
         match event {
@@ -546,7 +547,7 @@ impl Supervisor {
             ProcessEvent::Exited(process) => {
                 health.panics.discard_uncaught(self.node, process.pid);
                 // The commands of entrypoint scripts would crowd out all other processes.
-                if self.is_ready || process.status != ExitStatus::Code(0) {
+                if was_ready || process.status != ExitStatus::Code(0) {
                     health.exits.count(self.node, &process.name, &process.status);
                 }
             }

@@ -76,8 +76,8 @@ pub(crate) struct StaleAddress {
 
 #[derive(Default)]
 pub(crate) struct Requests {
-    /// The latest such attempt.
-    pub(crate) stale_address: Option<StaleAddress>,
+    /// The latest attempt of each client to connect to a former address.
+    pub(crate) stale_addresses: VecMap<NodeId, StaleAddress>,
     /// The commands whose requests are followed. Those of probes, `init` and the setup are not.
     pub(crate) sources: VecMap<JobId, Source>,
     /// The open connections, by node and socket.
@@ -97,7 +97,8 @@ impl Requests {
                 && !server.ip().is_loopback()
                 && run.addresses.borrow().current(owner) != *server.ip()
             {
-                self.stale_address = Some(StaleAddress { client: key.0, owner, used_at: now });
+                let stale = StaleAddress { client: key.0, owner, used_at: now };
+                self.stale_addresses.insert(key.0, stale);
             }
         }
         let Some((peers, connection)) = self.connections.get_mut(&key) else { return };

@@ -104,6 +104,18 @@ impl Table {
             .map_or("(other)".to_string(), |(method, _)| format!("{method} (other)"))
     }
 
+    /// Returns `node` and the nodes to which it has sent requests, directly or through others.
+    pub(crate) fn downstream_of(&self, node: NodeId) -> Vec<NodeId> {
+        let (mut nodes, mut visited) = (vec![node], 0);
+        while let Some(client) = nodes.get(visited).copied() {
+            for (peers, _) in self.rows.keys().filter(|(peers, _)| peers.client == client) {
+                nodes.extend(peers.server.ok().filter(|it| !nodes.contains(it)));
+            }
+            visited += 1;
+        }
+        nodes
+    }
+
     pub(crate) fn stats(&self, roster: &Roster) -> Vec<RouteStats> {
         let summarize = |((peers, route), row): (&(Peers, Route), &Row)| RouteStats {
             client: roster.name(peers.client),

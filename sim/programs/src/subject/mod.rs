@@ -458,14 +458,15 @@ fn resolve_host_files<P: ProgramProtocol>(
             }
         }
     }
-    let test_commands = test_templates::discover(scenario, &P::programs(&parse(&configs[0])?))?;
-    if !test_commands.is_empty() {
+    let programs = P::programs(&parse(&configs[0])?);
+    let test_commands = test_templates::discover(scenario, &programs)?;
+    if !test_commands.is_empty() || test_templates::has_harness_files(&programs) {
         test_templates::protect_testers(scenario, &test_commands);
         base[TEST_COMMANDS_KEY] = serde_json::json!(test_commands);
     }
     let initial = P::programs(&parse(&configs[0])?);
     plan_config::prepare_containers(&mut base, &initial, scenario, &mut checksums)?;
-    if load_generators::spare_declared(scenario, &P::programs(config)) {
+    if load_generators::spare_declared(scenario, &programs) {
         base[plan_config::SPARES_LOAD_KEY] = true.into();
     }
     debug_assert!(base.get(CHECKSUMS_KEY).is_none(), "`[config]` has a key that plans reserve");

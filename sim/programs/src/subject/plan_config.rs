@@ -24,7 +24,8 @@ pub(super) const CHECKSUMS_KEY: &str = "checksums";
 /// resolve names alike, also when they are pinned or shrunk.
 const NAME_SERVER_KEY: &str = "name_server";
 const SHUFFLE_KEY: &str = "shuffles_addresses";
-/// The commands of all test templates, which the shrinker edits.
+/// The commands of all test templates, which the shrinker edits. Every Antithesis harness has this
+/// key, even if the list is empty.
 pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
 /// Set if generated faults spare the services that turn out to be load generators.
 pub(super) const SPARES_LOAD_KEY: &str = "spares_load";

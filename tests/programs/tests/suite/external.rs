@@ -215,7 +215,7 @@ fn chaos_spares_only_load_generators() {
             "[config.programs.job]\nready = {{ settles = '3s', completes = true }}\ntest = {test}
             command = ['sh', '-c', '{script}']"
         );
-        let faults = "[chaos]\ncrash = { every = '1s', down = '100ms' }";
+        let faults = "[chaos]\ncrash = { every = '400ms', down = '100ms' }";
         let site = Site { nodes: "web = 1, job = 1", keys, faults, checks: "", ..SITE };
         let report = run_ok("external-spared", 1, &site.scenario(SERVE));
         let strikes = report["outcome"]["strikes"].as_array().expect("the run has faults");

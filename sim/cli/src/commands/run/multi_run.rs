@@ -317,6 +317,11 @@ impl SweepEnvironment for RunHost<'_> {
         (self.clock)()
     }
 
+    /// `run` lists all failures of a seed, and counts that seed once.
+    fn reruns_later_failures(&self) -> bool {
+        false
+    }
+
     fn enough(&self) -> bool {
         self.closed.load(Ordering::Relaxed) || lock(&self.hangs).first_task().is_some()
     }
