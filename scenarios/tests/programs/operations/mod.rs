@@ -90,7 +90,11 @@ pub(crate) fn double_charge_is_found_and_the_fix_passes() {
     assert!(include_str!("../../../../sim/squall/guide/operations.md").contains(CHARGES));
     let project = Project::new("charges", CHARGES);
     project.expect("run it.toml --seed 1 BUG=ignores-key", 1, &["linearizable", "(sent twice)"]);
-    project.expect("run it.toml --seeds 2 BUG=key-after-charge", 1, &["linearizable"]);
+    // This bug needs a crash that waits for a sync.
+    let shrink = "shrink it.toml --seed 1 BUG=key-after-charge --out small.json";
+    project.expect(shrink, 0, &["SHRUNK linearizable", "1 fault is needed"]);
+    let text = fs::read_to_string(project.0.join("small.json")).expect("the repro exists");
+    assert!((1..=15).contains(&text.matches("\"declared\"").count()), "{text}");
     project.expect("run it.toml --seeds 2", 0, &["crash"]);
 }
 

@@ -182,7 +182,10 @@ impl Shrinker<'_, '_> {
             let decisions = self.record_decisions(&self.best.clone());
             listed.operations = decisions.map(|decisions| decisions.operations);
         }
-        if listed.faults.iter().any(counts_events) {
+        // Which sync a crash waits for depends on the earlier writes too.
+        let waits_for_sync = self.has_declared_operations()
+            && listed.faults.iter().any(|fault| fault.spec().before_sync.is_some());
+        if waits_for_sync || listed.faults.iter().any(counts_events) {
             // A fault that began within a handler may have to begin after that handler's effects.
             for delay in [Span::ZERO, Span::micros(1)] {
                 if self.try_without_reseeding(listed.pinned(self.faults_at_fixed_times(delay))) {
@@ -190,7 +193,10 @@ impl Shrinker<'_, '_> {
                 }
             }
         }
-        self.try_without_reseeding(listed);
+        let with_original_faults = listed.pinned(self.best.faults.clone());
+        if !self.try_without_reseeding(listed) {
+            self.try_without_reseeding(with_original_faults);
+        }
     }
 
     /// Returns the injected faults, each starting `delay` after the time at which it began.

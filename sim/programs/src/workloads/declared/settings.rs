@@ -79,7 +79,10 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
         );
     }
     if scenario.cluster.clients == 0 {
-        return invalid(&["cluster", "clients"], "`config.operations` needs at least one client");
+        return invalid(
+            &["cluster", "clients"],
+            "`config.operations` needs `cluster.clients` of 1 or more",
+        );
     }
     for (name, declaration) in operations {
         let model = example(declaration, config);
