@@ -376,7 +376,7 @@ pub(crate) fn job_may_end_after_startup_unless_it_declares_a_port() {
         let project = Project::new("exit", compose).with_image(&json!({}), &[]);
         project.expect(code, "run compose.yaml --seed 1 --deny-warnings")
     };
-    run(0, "");
+    assert!(run(0, "").contains("job1: the service (status 0, taken as a job)"));
     let output = run(1, "expose: [80]");
     assert!(output.contains("ended with status 0"), "{output}");
 }

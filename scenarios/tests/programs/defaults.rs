@@ -52,7 +52,9 @@ pub(crate) fn crash_is_a_kill_until_one_key_adds_power_loss() {
     let output = project.expect(0, run);
     assert_mentions(&output, &["killed by SIGKILL", "at most 1"]);
     assert!(!output.contains("power loss"), "{output}");
-    assert!(output.contains("connection a1: drop\n"), "{output}");
+    assert!(!output.contains(": drop\n"), "{output}");
+    let output = project.expect(0, "run compose.yaml --seed 3 --events");
+    assert!(output.contains(": drop\n") && !output.contains("crash"), "{output}");
     let compose = compose + "x-squall: { chaos: { crash: { unsynced: random } } }";
     let output = project.with("compose.yaml", compose).expect(0, run);
     assert_mentions(&output, &["power loss", "partition ends", "address ends"]);

@@ -38,12 +38,15 @@ pub(crate) fn format_observations(
     has_clients: bool,
     paint: OutputStyle,
 ) -> Vec<String> {
+    // Servers and scripts end many processes successfully, which must not crowd out the others.
     let ended = totals.rows.ended_processes.iter().map(|it| {
         let command = truncate_middle(&it.command, MAX_TEXT_WIDTH);
-        (it.count, format!("{}: {command} ({})", it.node, it.status))
+        let text = format!("{}: {command} ({})", it.node, it.status);
+        Item { is_routine: it.status == "status 0", count: it.count, text }
     });
     let repeated = totals.rows.repeated_lines.iter().map(|it| {
-        (it.count, format!("{}: {}", it.node, truncate_middle(&it.line, MAX_TEXT_WIDTH)))
+        let text = format!("{}: {}", it.node, truncate_middle(&it.line, MAX_TEXT_WIDTH));
+        Item { is_routine: false, count: it.count, text }
     });
     let mut lines = format_requests(totals, has_clients, paint);
     lines.extend(format_availability(&totals.rows.requests, paint));
@@ -171,14 +174,16 @@ fn route_cells(route: &RouteStats) -> Vec<String> {
     ]
 }
 
-fn format_most_frequent(
-    label: &str,
-    mut items: Vec<(u64, String)>,
-    paint: OutputStyle,
-) -> Vec<String> {
-    sort_small_by_key(&mut items, |(count, _)| Reverse(*count));
+struct Item {
+    is_routine: bool,
+    count: u64,
+    text: String,
+}
+
+fn format_most_frequent(label: &str, mut items: Vec<Item>, paint: OutputStyle) -> Vec<String> {
+    sort_small_by_key(&mut items, |it| (it.is_routine, Reverse(it.count)));
     let shown = items.iter().take(MAX_ITEMS);
-    let lines = shown.map(|(count, text)| format!("{} × {text}", format_number(*count)));
+    let lines = shown.map(|Item { count, text, .. }| format!("{} × {text}", format_number(*count)));
     format_lines(label, lines.collect(), items.len().saturating_sub(MAX_ITEMS), paint)
 }
 

@@ -121,14 +121,15 @@ warning_codes! {
     AmbiguousRole = "ambiguous-role", Warning;
     /// No longer reported: a real program had long polls or event streams.
     LongPolls = "long-polls", RetiredNote;
-    /// No request of the load succeeded. The row `requests` shows what they got.
+    /// No request of the load succeeded, an entry of `checks.requests` never did, or a published
+    /// port only returned server errors. The row `requests` shows what they got.
     NoSuccessfulRequests = "no-successful-requests", Vacuous;
     /// No driver ever finished, so the drivers checked nothing.
     NoFinishedDrivers = "no-finished-drivers", Vacuous;
     /// A route or an ordinary test fails in the same run without faults too, so its recovery has
     /// no verdict.
     FailsWithoutFaults = "fails-without-faults", Vacuous;
-    /// A request for `ports` or `checks.requests` never succeeded, so it tested nothing.
+    /// A published port never responded, or only with a 4xx. `--request` names a better request.
     UnservedRoute = "unserved-route", Warning;
     /// A node sent a message to a node or client that does not exist.
     MessageToNobody = "message-to-nobody", Mistake;

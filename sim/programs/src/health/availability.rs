@@ -8,8 +8,8 @@ use crate::host::Run;
 use crate::requests::{Sample, Status, Table, count_samples};
 use squall::engine::plan::Plan;
 use squall::engine::run::Outcome;
+use squall::engine::scenario::Waiver;
 use squall::engine::scenario::fault::{ConnectionAction, KindSpec};
-use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::{Outage, ProtocolWarning, RouteAvailability, RouteStats};
 use squall::engine::storm::Injection;
 use squall::prelude::*;
@@ -80,11 +80,28 @@ impl<'a> Availability<'a> {
         result
     }
 
+    /// Returns all faults but those of a single node that the route's server has never called.
+    fn faults_of(&self, route: &Route) -> std::vec::IntoIter<&Injection> {
+        let (nodes, roster) = (self.table.downstream_of(route.node), &self.run.roster);
+        let mut faults = Vec::from_iter(&self.faults);
+        faults.retain(|it| roster.find(&it.whom).is_none_or(|id| nodes.contains(&id)));
+        faults.into_iter()
+    }
+
+    fn kind(&self, fault: &Injection) -> Option<KindSpec> {
+        self.plan.faults.get(fault.number as usize).map(|it| it.spec().kind)
+    }
+
+    fn is_silent_drop(&self, fault: &Injection) -> bool {
+        let kind = self.kind(fault);
+        matches!(kind, Some(KindSpec::Connection(it)) if it.action == ConnectionAction::Drop)
+    }
+
     /// Returns the fault that began last before the request `index` failed. One that began since
     /// the previous request comes first, and one that only causes delays last.
     fn preceding_fault(&self, route: &Route, index: usize) -> Option<&Injection> {
         let (previous, failed) = (&route.samples[index.checked_sub(1)?], &route.samples[index]);
-        self.faults.iter().filter(|it| Some(it.at) <= failed.ended).max_by_key(|it| {
+        self.faults_of(route).filter(|it| Some(it.at) <= failed.ended).max_by_key(|it| {
             let is_active = it.until.is_none_or(|end| previous.sent <= end);
             let is_delay = matches!(it.kind.as_str(), "stall" | "dns");
             let distance = it.at.as_nanos().abs_diff(failed.sent.as_nanos());
@@ -96,13 +113,12 @@ impl<'a> Availability<'a> {
         let roster = &self.run.roster;
         let target = roster.find(&fault.whom).filter(|it| !it.is_client());
         let whom = target.map_or_else(|| fault.whom.clone(), |node| short_name(node, roster));
-        let kind = self.plan.faults.get(fault.number as usize).map(|it| it.spec().kind);
-        let text = match kind {
+        let text = match self.kind(fault) {
             Some(KindSpec::Address(_)) => format!("{whom} got a new address"),
             Some(KindSpec::Crash(_)) => format!("{whom} crashed"),
             Some(KindSpec::Restart(_)) => format!("{whom} was restarted"),
             Some(KindSpec::Pause(_)) => format!("{whom} was paused"),
-            Some(KindSpec::Connection(table)) if table.action == ConnectionAction::Drop => {
+            _ if self.is_silent_drop(fault) => {
                 format!("connections of {whom} were silently dropped")
             }
             Some(KindSpec::Connection(_)) => format!("connections of {whom} were reset"),
@@ -156,7 +172,7 @@ impl<'a> Availability<'a> {
         let problem = if is_partial {
             let failed = samples[first..].iter().filter_map(Sample::failure).count();
             format!("has failed {failed} of {} times ({error})", outage.len())
-        } else if error.starts_with('5') {
+        } else if is_http_status(error) {
             format!("has returned {error}")
         } else {
             format!("has failed ({error})")
@@ -178,12 +194,17 @@ impl<'a> Availability<'a> {
             let [client, owner] = [stale.client, stale.owner].map(|it| short_name(it, roster));
             sentence += &format!("; {client} still connects to the old address of {owner}");
         }
+        // Unlike other faults, a dropped connection stays broken after the storm.
+        let is_later =
+            |it: &Injection| stale.is_none() && fault.is_some_and(|first| first.at < it.at);
+        let later = self.faults_of(route).rfind(|it| is_later(it) && self.is_silent_drop(it));
+        sentence.extend(later.map(|it| format!("; later, {}", self.describe(it))));
         sentence += &format!(
             "; the faults ended at {}, and `checks.recovers_within` is {limit}",
             format_seconds(times.faults_end)
         );
         let mut failure = PropertyFailure::new("outage", sentence);
-        failure.witnesses.extend(fault.map(|it| it.event));
+        failure.witnesses.extend(fault.into_iter().chain(later).map(|it| it.event));
         // A trace has a note wherever the result changes.
         let change = (first..outage.end).rfind(|it| samples[it - 1].status != samples[*it].status);
         failure
@@ -222,8 +243,10 @@ impl<'a> Availability<'a> {
         self.routes.iter().any(|it| it.is_bare_connection() != has_requests && has_succeeded(it))
     }
 
-    /// Describes a route that tests nothing. A 4xx is enough for one that the user has not named.
-    pub(super) fn describe_unserved(&self, config: &Config, roster: &Roster) -> Option<String> {
+    /// Returns a route that has never succeeded. If another has, a 4xx is enough for one that the
+    /// user has not named.
+    fn find_unserved(&self, config: &Config) -> Option<&Route> {
+        let roster = &self.run.roster;
         let is_served = |it: &Route| {
             has_succeeded(it)
                 || it.has_worked() && it.origin != Origin::Declared && self.has_success()
@@ -234,7 +257,11 @@ impl<'a> Availability<'a> {
             !alike.any(|it| replicas.contains(&it.node) && is_served(it))
         };
         let unserved = self.routes.iter().filter(is_unserved);
-        let route = unserved.min_by_key(|it| (it.origin != Origin::Declared, it.has_worked()))?;
+        unserved.min_by_key(|it| (!is_required(it), it.has_worked()))
+    }
+
+    pub(super) fn describe_unserved(&self, config: &Config) -> Option<String> {
+        let (route, roster) = (self.find_unserved(config)?, &self.run.roster);
         let rejection = route.samples.iter().rfind(|it| it.failure().is_none());
         let result = match rejection.or(route.samples.last()).map(|it| &it.status) {
             Some(Status::Rejected(error) | Status::Failed(error)) => error,
@@ -255,9 +282,22 @@ impl<'a> Availability<'a> {
         if has_other_load && self.routes.iter().all(is_fine) {
             return None;
         }
-        let sentence = self.describe_unserved(config, &self.run.roster)?;
-        Some(Moment::START.warning(Waiver::UnservedRoute.name(), sentence, 1))
+        let is_vacuous = is_required(self.find_unserved(config)?);
+        let code = if is_vacuous { Waiver::NoSuccessfulRequests } else { Waiver::UnservedRoute };
+        Some(Moment::START.warning(code.name(), self.describe_unserved(config)?, 1))
     }
+}
+
+/// Returns true if the user has named a route, or if it has only returned server errors. A run
+/// without its success is vacuous.
+fn is_required(route: &Route) -> bool {
+    let mut errors = route.samples.iter().filter_map(Sample::failure);
+    route.origin == Origin::Declared || !route.has_worked() && errors.any(is_http_status)
+}
+
+/// Tells the status line of a 5xx from the description of a failed connection.
+fn is_http_status(error: &str) -> bool {
+    error.starts_with('5')
 }
 
 fn has_succeeded(route: &Route) -> bool {

@@ -37,6 +37,12 @@ impl Exits {
         self.unexpected.push((Moment::now(), exit));
     }
 
+    /// Lists the exit of a program that may have been meant as a service.
+    pub(crate) fn count_job(&mut self, node: NodeId) {
+        let key = (false, node, "the service".to_string(), "status 0, taken as a job".to_string());
+        self.ended.insert(key, (1, Moment::now().at));
+    }
+
     pub(crate) fn record_late_job(&mut self, node: NodeId, output: String) {
         self.late_jobs.push((node, Moment::now(), output));
     }

@@ -49,7 +49,8 @@ const MAX_WARNINGS: usize = 3;
 const AVAILABILITY: [&str; 6] =
     ["progress", "serves", "final-reads", "runs", "drivers", "final-checks"];
 
-const SYMPTOMS_OF_VACUITY: [Waiver; 4] = [
+const SYMPTOMS_OF_VACUITY: [Waiver; 5] = [
+    Waiver::NoSuccessfulRequests,
     Waiver::DriverInterrupted,
     Waiver::RecoveryUnchecked,
     Waiver::IdleNodes,
@@ -67,6 +68,8 @@ pub(crate) struct Health {
     pub(crate) listeners: listeners::Listeners,
     pub(crate) client_errors: ErrorCounts,
     pub(crate) requests: Requests,
+    /// The kinds that have turned out to only create load.
+    pub(crate) load_generators: Vec<String>,
     /// The time of the latest tracer request.
     now: Time,
 }

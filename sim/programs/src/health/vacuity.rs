@@ -10,7 +10,7 @@ use squall::engine::run::Outcome;
 use squall::engine::scenario::Waiver;
 use squall::engine::scenario::protocol_info::ASSERTIONS;
 use squall::engine::sim::{Progress, ProtocolWarning};
-use squall::prelude::{NodeId, Time};
+use squall::prelude::NodeId;
 
 /// Returns the first reason for which the run has tested nothing.
 pub(super) fn warning(
@@ -27,11 +27,13 @@ pub(super) fn warning(
     let has_drivers = run.cluster().has_commands(CommandPurpose::Driver);
     let (code, sentence) = if !has_drivers && !external.routes.is_empty() {
         let mut samples = table.rows.values().flat_map(|row| &row.samples);
-        let has_own_load = samples.any(|it| it.is_served && it.sent > Time::ZERO);
+        // What services send while they start, such as a migration, is no load.
+        let started = run.cluster().last_boot().max(run.calm_start);
+        let has_own_load = samples.any(|it| it.is_served && it.sent > started);
         if external.has_success() || has_own_load || has_checks(run, config, outcome) {
             return None;
         }
-        (Waiver::NoSuccessfulRequests, external.describe_unserved(config, &run.roster)?)
+        (Waiver::NoSuccessfulRequests, external.describe_unserved(config)?)
     } else if !has_drivers {
         let has_traffic = !table.rows.is_empty() || !run.health().network.senders.is_empty();
         if has_traffic || has_checks(run, config, outcome) {

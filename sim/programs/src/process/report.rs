@@ -6,10 +6,13 @@ use super::server::Exit;
 use super::supervisor::{Event, RESTART_DELAY};
 use super::{Process, State, Timer};
 use crate::health::{Origin, UnexpectedExit};
+use crate::host::CommandPurpose;
 use crate::{preview, sanitizers};
 use squall::logs::{self, Level};
 use squall::prelude::{Context, Node, PropertyFailure, Span};
 use std::fmt::Display;
+
+const TEST_HINT: &str = "; if it is a test that may fail during faults, set its `test` to true";
 
 /// What a program's log says about an exit.
 pub(super) struct ExitOutput {
@@ -83,13 +86,22 @@ impl Process {
             Event::Exited { exit, was_ready } => self.on_exit(cx, &exit, was_ready),
             Event::Failed(failure) => self.fail(cx, failure.reason, &failure.problem),
             Event::CommandFailed { purpose, title, failure } => {
-                let message = format!("{title} on {} {}", self.name, failure.problem);
+                let mut message = format!("{title} on {} {}", self.name, failure.problem);
+                if purpose == CommandPurpose::Driver {
+                    message += self.test_hint(cx);
+                }
                 cx.note(format_args!("{title} failed"));
                 self.run.health().panics.discard_recent(self.id, true);
                 self.run.failed_commands.borrow_mut().entry(purpose.property()).or_insert(title);
                 self.failed_commands.push((purpose, PropertyFailure::new(failure.reason, message)));
             }
         }
+    }
+
+    /// Returns a message suffix for a load generator that has failed after a fault.
+    fn test_hint<N: Node>(&self, cx: &Context<'_, N>) -> &'static str {
+        let is_load = self.run.health().load_generators.contains(&self.kind);
+        if is_load && cx.time_under_faults() > Span::ZERO { TEST_HINT } else { "" }
     }
 
     fn log_line(&mut self, line: &OutputLine, now: u64) {
@@ -239,6 +251,7 @@ impl Process {
                 self.kind
             );
         }
+        message += self.test_hint(cx);
         self.state = State::Failed { reason, message };
         self.supervisor.halt(&self.run);
         self.run.failure_cause.replace(Some(cause));

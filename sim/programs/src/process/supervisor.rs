@@ -574,10 +574,9 @@ impl Supervisor {
             has_completed || self.config.restart == Restart::OnFailure && !exit.is_failure;
         if has_completed {
             run.cluster().set_shortcut(self.node, Shortcut::Completed);
-            if self.config.ready.as_ref().is_some_and(|it| it.settles.is_some())
-                && !run.cluster().is_in_prelude()
-            {
-                self.events.push(Event::LateJob);
+            if self.config.ready.as_ref().is_some_and(|it| it.settles.is_some()) {
+                run.health().exits.count_job(self.node);
+                self.events.extend((!run.cluster().is_in_prelude()).then_some(Event::LateJob));
             }
         }
         if !self.is_halting {

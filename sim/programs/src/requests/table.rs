@@ -143,7 +143,9 @@ pub(crate) fn count_samples(samples: &[Sample]) -> RouteStats {
             (Status::Rejected(_), _) => stats.rejected += 1,
             (Status::Failed(_), _) => stats.failed += 1,
         }
-        if let Status::Rejected(error) | Status::Failed(error) = &sample.status {
+        if let Status::Rejected(error) | Status::Failed(error) = &sample.status
+            && (stats.failed == 0 || sample.failure().is_some())
+        {
             stats.last_error = Some(error.clone());
         }
     }

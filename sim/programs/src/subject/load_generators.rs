@@ -27,8 +27,8 @@ pub(super) fn spare_declared(scenario: &mut Scenario, config: &Config) -> bool {
 
 /// Spares the kinds that have shown by time 0 that they serve nothing, and only call other nodes.
 pub(super) fn spare_observed(plan: &mut Plan, config: &Config, run: &Run) {
-    let health = run.health();
     let is_generator = |node: NodeId| {
+        let health = run.health();
         let rows = health.requests.table.rows.keys().filter(|(peers, _)| peers.client == node);
         let routes: Vec<&Route> =
             rows.map(|(_, it)| it).filter(|it| **it != Route::Connect).collect();
@@ -39,6 +39,7 @@ pub(super) fn spare_observed(plan: &mut Plan, config: &Config, run: &Run) {
     for (kind, program) in &config.programs {
         if may_be_job(program) && initial_nodes_of(kind, &run.roster).all(is_generator) {
             plan.budget.spare(kind);
+            run.health().load_generators.push(kind.clone());
         }
     }
 }

@@ -146,7 +146,13 @@ fn routes_that_never_succeed_are_reported() {
     }
     Site { keys: "ports = [80, 82]", ..SITE }
         .run("never", &format!("$S peers serve 500 & {SERVE}"))
-        .assert_passes(&["unserved-route: `GET web:82/` never succeeded (500 X)"]);
+        .assert_passes(&["no-successful-requests: `GET web:82/` never succeeded (500 X)"]);
+    Site { keys: "ports = [80, 82]", ..SITE }
+        .run("never", &format!("$S peers hang & {SERVE}"))
+        .assert_passes(&["idle-nodes: ", "unserved-route: `"]);
+    Site { checks: "requests = ['GET web:82/a']", ..SITE }
+        .run("never", &format!("$S peers serve 404 & {SERVE}"))
+        .assert_passes(&["no-successful-requests: `GET web:82/a` never succeeded (404 X)"]);
 }
 
 fn declared_requests_work_in_any_scenario() {

@@ -22,6 +22,7 @@ use crate::config::scenario::budget::{Budget, BudgetCategory};
 use crate::config::scenario::fault::{Fault, Target};
 use crate::config::scenario::roster::Roster;
 use crate::config::scenario::tables::Scenario;
+use crate::faults::kinds::FaultGenerator;
 
 #[doc(hidden)]
 pub use crate::compat::chaos::*;
@@ -41,8 +42,11 @@ pub fn generate_faults(scenario: &Scenario, roster: &Roster, seed: u64) -> Vec<F
     let spared = scenario.budget.spared_nodes(roster);
     let context = ChaosContext { roster, spared, budget: &scenario.budget, seed, end };
     let chaos = &scenario.chaos;
-    let mut faults =
-        if chaos.swarm { chaos.swarm(seed).draw(&context) } else { chaos.draw(&context) };
+    let mut faults = match chaos.spec().connection {
+        Some(connection) if connection.drops_all(seed) => connection.generate(&context),
+        _ if chaos.swarm => chaos.swarm(seed).draw(&context),
+        _ => chaos.draw(&context),
+    };
     // A group is empty if all of its nodes are spared.
     faults.retain(|fault| fault.nodes.as_ref().is_none_or(|it| !it.selectors().is_empty()));
     if chaos.spec().revision == Some(0) {
@@ -60,7 +64,7 @@ pub(crate) struct ChaosContext<'a> {
     /// The nodes of the kinds in `budget.spare`.
     pub(crate) spared: Vec<NodeId>,
     budget: &'a Budget,
-    seed: u64,
+    pub(crate) seed: u64,
     end: Span,
 }
 

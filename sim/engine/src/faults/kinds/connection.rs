@@ -193,10 +193,21 @@ pub struct ChaosConnection {
     /// The port on which the connections were accepted. Default: any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<NonZeroU16>,
-    /// The share of these faults that instead drop all connections of the node, as a NAT does when
-    /// it loses its table. Default: 0%.
+    /// The share of seeds in which each of these faults drops all connections of its node, as a NAT
+    /// does when it loses its table. Those runs have them twice as often, and no other chaos,
+    /// because a restart would hide the damage. Default: 0%.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drop_all: Option<Ratio>,
+}
+
+impl ChaosConnection {
+    /// Returns true if `drop_all` selects the seed. The seeds are evenly spaced, so that a short
+    /// range has both kinds of run.
+    pub(crate) fn drops_all(&self, seed: u64) -> bool {
+        const MILLION: u64 = 1_000_000;
+        let ppm = self.drop_all.map_or(0, |share| u64::from(share.as_ppm()));
+        seed % MILLION * ppm % MILLION + ppm >= MILLION
+    }
 }
 
 impl FaultGenerator for ChaosConnection {
@@ -214,13 +225,14 @@ impl FaultGenerator for ChaosConnection {
             [None, None, Some(Direction::Inbound), Some(Direction::Outbound)];
         let actions =
             if self.actions.is_empty() { &[Reset, Drop, CutResponse] } else { &self.actions[..] };
-        let mut arrivals = context.arrivals("connection", self.every);
+        let drops_all = self.drops_all(context.seed);
+        let every = if drops_all { self.every / 2 } else { self.every };
+        let mut arrivals = context.arrivals("connection", every);
         let mut faults = Vec::new();
         while let Some(at) = arrivals.next() {
             let action = actions[arrivals.stream.below(actions.len() as u64) as usize];
             let direction = DIRECTIONS[arrivals.stream.below(DIRECTIONS.len() as u64) as usize];
             let Some(node) = context.random_target(&mut arrivals.stream) else { break };
-            let drops_all = self.drop_all.is_some_and(|share| arrivals.stream.chance(share));
             let (action, direction) = if drops_all { (Drop, None) } else { (action, direction) };
             let connection = Connection {
                 action,
