@@ -28,6 +28,7 @@ const KINDS: Expect = expect![[r#"
     address — Restarts real programs with new IP addresses. Ends when their names have followed.
       dns_delay: a duration or a range such as "150ms..300ms" [0s]
       down: a duration or a range such as "150ms..300ms" [1s]
+      unreachable: true or false
     chance — Triggers fault points in the protocol's code.
       enabled: a ratio such as "1%" or "5ppm" [25%]
       points: a list of strings
@@ -172,7 +173,7 @@ fn every_common_fault_key_is_documented() {
 const TABLES: Expect = expect![[r#"
     budget: at_least cut down spare wiped
     chaos: address chance clock clog connection crash damage degrade disk dns exhaust hold lag membership partition pause restart revision slow stall swarm wipe
-    chaos.address: dns_delay down every whom
+    chaos.address: dns_delay down every unreachable whom
     chaos.chance: enabled every for points taken
     chaos.clock: drift every for jump offset strobe
     chaos.clock.strobe: by period
@@ -199,13 +200,13 @@ const TABLES: Expect = expect![[r#"
     chaos.slow: cpu disk every for
     chaos.stall: every for syscalls
     chaos.wipe: down every
-    checks: allow allow_assertions always consistency deny eventually final_reads isolation progress_within recovers_within responds_within roles served_within sometimes wait_for_ready
+    checks: allow allow_assertions always consistency deny eventually final_reads isolation progress_within recovers_within requests responds_within roles served_within sometimes wait_for_ready
     checks.roles: for max min
     clocks: drift offset start
     cluster: client_kind clients first nodes spares zones
     disk: sync verified
     faults: address after after_step at at_site before_sync bind chance clock clog connection crash damage degrade delay disk dns exhaust for handler hold join lag membership message name nodes of outcome partition past pause restart revision slow stall step through_calm until when wipe within
-    faults.address: dns_delay down
+    faults.address: dns_delay down unreachable
     faults.at_site: nth within
     faults.before_sync: across_blocks nth within
     faults.chance: enabled points taken
