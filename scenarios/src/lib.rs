@@ -281,6 +281,7 @@ mod tests {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         let mut found = Vec::new();
         collect_scenario_names(root, root, &mut found);
+        found.retain(|name| !name.starts_with("tests/"));
         let features = [
             ("foca/", cfg!(feature = "foca")),
             ("openraft/", cfg!(feature = "openraft")),

@@ -88,7 +88,7 @@ fn render_contents(describe: fn(&GuidePage) -> &str) -> String {
     for pages in PAGES.chunk_by(|page, next| page.topic == next.topic) {
         text += &format!("\n{}:\n", pages[0].topic);
         for page in pages {
-            text += &format!("  {:<16}{}\n", page.name, describe(page));
+            text += &format!("  {:<17} {}\n", page.name, describe(page));
         }
     }
     text

@@ -100,6 +100,10 @@ impl Health {
             let Some(program) = config.programs.get(kind_of(node, roster)) else { continue };
             let patterns = [program.long_polls.clone().unwrap_or_default(), program.routes.clone()];
             health.requests.table.patterns.insert(node, patterns);
+            if let Some(service) = &program.sidecar_of {
+                let nodes = crate::config::initial_nodes_of(service, roster).chain([node]);
+                health.network.shares_loopback.extend(nodes);
+            }
         }
         health
     }

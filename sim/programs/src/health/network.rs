@@ -31,6 +31,8 @@ enum Binding {
 pub(crate) struct Network {
     /// The nodes that have sent a packet to another node.
     pub(super) senders: VecSet<NodeId>,
+    /// The sidecars and their services, which reach each other on loopback.
+    pub(super) shares_loopback: VecSet<NodeId>,
     bindings: VecMap<Port, Binding>,
 }
 
@@ -91,7 +93,7 @@ impl Network {
     /// Returns true if a node has bound a TCP port that other nodes can reach.
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
         let mut own = self.bindings.iter().filter(|(port, _)| port.node == node && port.is_tcp);
-        own.any(|(_, binding)| matches!(binding, Binding::Reachable))
+        own.any(|(_, it)| matches!(it, Binding::Reachable) || self.shares_loopback.contains(&node))
     }
 
     pub(super) fn is_loopback_only(&self, node: NodeId, number: u16) -> bool {
