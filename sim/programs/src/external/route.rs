@@ -95,7 +95,10 @@ impl Route {
     }
 
     pub(super) fn is_closed_port(&self) -> bool {
-        !self.is_identified && self.samples.last().and_then(Sample::failure) == Some(REFUSED)
+        let is_connected = self.attempt.as_ref().is_some_and(|it| it.connection.is_established);
+        !self.is_identified
+            && !is_connected
+            && self.samples.last().and_then(Sample::failure) == Some(REFUSED)
     }
 
     fn interval(&self) -> Span {

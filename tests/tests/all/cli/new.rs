@@ -65,7 +65,7 @@ fn new_crate_can_depend_on_git_url() {
 #[test]
 fn guide_is_available_offline() {
     let output = run_cli(&Catalogue::new(), "help guide");
-    assert!(output.out.contains("\n  checks          Choosing checks\n"), "{}", output.out);
+    assert!(output.out.contains("\n  checks            Choosing checks\n"), "{}", output.out);
     assert!(output.out.contains("\n\n# A first protocol\n"), "{}", output.out);
     assert!(output.out.contains("# What squall cannot find"), "{}", output.out);
     // Hidden doctest lines are not printed.
