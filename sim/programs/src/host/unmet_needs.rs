@@ -5,14 +5,18 @@ use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::UnresolvedName;
 use squall::engine::units::Date;
 use squall::prelude::*;
-use squall::sorted::VecMap;
-use squall_tracer::ipc::{NetworkEvent, Request, Response, Warning};
+use squall::sorted::{VecMap, VecSet};
+use squall_tracer::ipc::{Input, NetworkEvent, Request, Response, Warning};
 
 /// How many pairs of a node and an unresolved name a run lists.
 const MAX_NAMES: usize = 256;
 
+/// HAProxy loads this whole directory, where Debian's `ssl-cert` puts a certificate of the host.
+const HOST_TRUST_STORE: &str = "/etc/ssl/certs/";
+
 #[derive(Default)]
 pub(crate) struct UnmetNeeds {
+    containers: VecSet<NodeId>,
     /// How often each node has looked up each name that does not exist.
     unresolved: VecMap<(NodeId, String), u64>,
     /// The newest certificate that was read too early: when it becomes valid, its node and path.
@@ -29,6 +33,9 @@ fn unix_seconds(digits: i64) -> Option<i64> {
 impl UnmetNeeds {
     pub(super) fn observe(&mut self, request: &Request, response: &Response) {
         let node = NodeId::node(request.node);
+        if request.inputs.iter().any(|it| matches!(it, Input::Boot(it) if it.container.is_some())) {
+            self.containers.insert(node);
+        }
         for event in &response.network {
             let NetworkEvent::UnknownName(name) = event else { continue };
             let key = (node, name.clone());
@@ -39,6 +46,7 @@ impl UnmetNeeds {
         let now = request.clock.wall.div_ceil(Span::secs(1).as_nanos()) as i64;
         for warning in &response.warnings {
             if let Warning::Certificate { path, not_before } = warning
+                && (self.containers.contains(&node) || !path.starts_with(HOST_TRUST_STORE))
                 && let Some(start) = unix_seconds(*not_before).filter(|start| *start > now)
                 && self.certificate.as_ref().is_none_or(|(newest, ..)| *newest < start)
             {
