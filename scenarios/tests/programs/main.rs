@@ -41,6 +41,7 @@ fn container_trials() -> impl IntoIterator<Item = Trial> {
         containers::bind_mounts_keep_their_attributes_and_can_contain_volumes,
         containers::nodes_share_the_files_locks_and_sockets_of_a_volume,
         containers::sidecar_and_health_check_reach_the_loopback_interface,
+        images::repro_moves_and_packs_with_its_mounts,
         containers::restarted_server_needs_no_so_reuseaddr,
         containers::habits_of_compose_files_and_entrypoints_work,
         containers::image_saved_on_another_platform_is_found_in_its_index,

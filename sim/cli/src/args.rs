@@ -13,6 +13,7 @@ use crate::commands::list::ListArgs;
 use crate::commands::maelstrom::MaelstromArgs;
 use crate::commands::man::ManArgs;
 use crate::commands::new::NewArgs;
+use crate::commands::pack::PackArgs;
 use crate::commands::replay::ReplayArgs;
 use crate::commands::report::ReportArgs;
 use crate::commands::run::RunArgs;
@@ -78,6 +79,8 @@ pub(crate) enum Command {
     Replay(ReplayArgs),
     /// Show the stacks, cores and files of real programs at any event, or run a command there.
     Inspect(InspectArgs),
+    /// Write an archive of a repro and its programs, which runs on other machines.
+    Pack(PackArgs),
     /// Run many seeds in parallel and group the failures.
     Sweep(SweepArgs),
     /// Merge the results of a sharded sweep.

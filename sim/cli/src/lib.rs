@@ -95,6 +95,7 @@ fn dispatch(
         Command::Merge(options) => commands::sweep::merge(catalogue, options, console),
         Command::Replay(options) => commands::replay::replay(catalogue, options, console),
         Command::Inspect(options) => commands::inspect::inspect(catalogue, options, console),
+        Command::Pack(options) => commands::pack::pack(catalogue, options, console),
         Command::Bench(options) => commands::bench::run_benchmark(catalogue, options, console),
         Command::Report(options) => commands::report::write_report(catalogue, options, console),
         Command::Export(options) => commands::export::export(catalogue, options, console),

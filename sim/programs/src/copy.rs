@@ -1,6 +1,7 @@
 //! Lists the host files that the `copy` setting puts on a node's disk.
 
 use crate::executable::is_executable;
+use crate::project::{host_path, real_path};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -28,9 +29,11 @@ impl HostFile {
 /// Returns the regular files and empty directories at or below `source`, sorted by name. Symlinks
 /// are followed.
 pub(crate) fn list_files(source: &Path) -> io::Result<Vec<HostFile>> {
+    let source = &real_path(source);
     let (mut files, mut bytes, mut entries) = (Vec::new(), 0, 0);
     let mut pending = vec![(String::new(), source.to_path_buf())];
-    while let Some((suffix, path)) = pending.pop() {
+    while let Some((suffix, real)) = pending.pop() {
+        let path = host_path(&real);
         let locate = |error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
         let metadata = path.metadata().map_err(locate)?;
         (bytes, entries) = (bytes + metadata.len(), entries + 1);
@@ -43,7 +46,10 @@ pub(crate) fn list_files(source: &Path) -> io::Result<Vec<HostFile>> {
             let earlier = pending.len();
             for entry in fs::read_dir(&path).map_err(locate)? {
                 let entry = entry.map_err(locate)?;
-                pending.push((format!("{suffix}/{}", entry.file_name().display()), entry.path()));
+                pending.push((
+                    format!("{suffix}/{}", entry.file_name().display()),
+                    real.join(entry.file_name()),
+                ));
             }
             if pending.len() == earlier {
                 files.push(HostFile { suffix: suffix + "/", path, is_executable: false });

@@ -40,6 +40,7 @@ pub(crate) fn missing_programs(config: &Config, roster: &Roster) -> Vec<Finding>
             && !needs::has_placeholder(word)
             && let Err(error) = check_installed(word)
         {
+            let word = crate::project::real_word(word);
             findings.push(Finding::missing(&format!("cannot run {word}"), &error.0));
         }
         if let Some(script) = config.programs.get(kind).and_then(|it| missing_script(words, it)) {

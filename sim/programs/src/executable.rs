@@ -2,6 +2,7 @@
 
 use crate::config::Program;
 use crate::needs;
+use crate::project::{self, host_path};
 use squall::engine::subject::PlanError;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
@@ -32,10 +33,10 @@ const SCRIPT_EXTENSIONS: [&str; 8] = ["jar", "js", "mjs", "php", "pl", "py", "rb
 /// Finds the executable `program`, which is either a path or a name in the nodes' `PATH`.
 pub(crate) fn locate(program: &str) -> Option<PathBuf> {
     if program.contains('/') {
-        return Some(PathBuf::from(program)).filter(|path| path.is_file());
+        return Some(PathBuf::from(program)).filter(|path| host_path(path).is_file());
     }
     let mut candidates = SEARCH_PATH.iter().map(|directory| Path::new(directory).join(program));
-    candidates.find(|path| path.is_file())
+    candidates.find(|path| host_path(path).is_file())
 }
 
 pub(crate) fn has_script_extension(word: &str) -> bool {
@@ -43,12 +44,10 @@ pub(crate) fn has_script_extension(word: &str) -> bool {
     extension.is_some_and(|extension| SCRIPT_EXTENSIONS.contains(&extension))
 }
 
-/// Makes `path` absolute. A relative path is resolved against the working directory, or against
-/// `scenario_dir` if it exists only there.
-pub(crate) fn resolve_path(path: &str, scenario_dir: &Path) -> io::Result<String> {
-    let (here, beside_scenario) = (Path::new(path), scenario_dir.join(path));
-    let path = if !here.exists() && beside_scenario.exists() { &beside_scenario } else { here };
-    Ok(std::path::absolute(path)?.to_string_lossy().into_owned())
+/// Returns `path` itself, or the path below `scenario_dir` if the file exists only there.
+pub(crate) fn resolve_path(path: &str, scenario_dir: &Path) -> PathBuf {
+    let beside = scenario_dir.join(path);
+    if !host_path(path).exists() && host_path(&beside).exists() { beside } else { path.into() }
 }
 
 /// Searches the user's `PATH` for `program`. Returns `None` if the nodes' `PATH` already has it.
@@ -57,12 +56,15 @@ pub(crate) fn locate_on_user_path(program: &str) -> Option<PathBuf> {
     if locate(program).is_some() {
         return None;
     }
-    let directories = std::env::var_os("PATH")?;
-    let mut candidates = std::env::split_paths(&directories).map(|it| it.join(program));
-    candidates.find(|path| path.is_file() && is_executable(path))
+    let directories = match project::archive() {
+        Some(archive) => archive.search_path.clone(),
+        None => std::env::split_paths(&std::env::var_os("PATH")?).collect(),
+    };
+    let mut candidates = directories.iter().map(|it| it.join(program));
+    candidates.find(|path| host_path(path).is_file() && is_executable(&host_path(path)))
 }
 
-/// Returns the command `words` with absolute paths for the executable and for scripts on the host.
+/// Returns the command `words` with a plan's paths for the executable and for the host's scripts.
 /// Executables in the nodes' `PATH`, and files that `program` puts on the node, are left unchanged.
 pub(crate) fn resolve_command(
     words: &[String],
@@ -71,14 +73,14 @@ pub(crate) fn resolve_command(
 ) -> io::Result<Vec<String>> {
     let is_host_script = |word: &str| {
         has_script_extension(word)
-            && (Path::new(word).is_file() || scenario_dir.join(word).is_file())
+            && (host_path(word).is_file() || host_path(scenario_dir.join(word)).is_file())
     };
     let mut command = words.to_vec();
     if program.has_image() {
         return Ok(command);
     }
     for (index, word) in command.iter_mut().enumerate() {
-        if needs::has_placeholder(word) {
+        if needs::has_placeholder(word) || word.starts_with('/') {
             continue;
         }
         if index == 0 && !word.contains('/') {
@@ -86,7 +88,7 @@ pub(crate) fn resolve_command(
                 *word = std::path::absolute(path)?.to_string_lossy().into_owned();
             }
         } else if (index == 0 || is_host_script(word)) && !program.provides(word) {
-            *word = resolve_path(word, scenario_dir)?;
+            *word = project::plan_path(&resolve_path(word, scenario_dir));
         }
     }
     Ok(command)
@@ -100,7 +102,8 @@ pub(crate) fn is_on_node(word: &str, program: &Program) -> bool {
 }
 
 pub(crate) fn check_installed(program: &str) -> Result<(), PlanError> {
-    let message = match locate(program) {
+    let program = &project::real_word(program);
+    let message = match locate(program).map(host_path) {
         None => describe_missing(program),
         Some(path) if !is_executable(&path) => {
             format!("{program} is not executable; run `chmod +x {}`", path.display())

@@ -2,12 +2,12 @@
 
 use crate::config::{Config, Program, parse_signal};
 use crate::needs::cache_root;
+use crate::project::{self, host_path};
 use squall::engine::subject::PlanError;
 use squall::engine::units::NonZeroSpan;
 use squall::prelude::Span;
 use squall_tracer::image::{Image, Location};
 use squall_tracer::ipc::{self, Boot};
-use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -22,32 +22,36 @@ const PROBE_TIMEOUT: Span = Span::secs(30);
 fn split_tag<'a>(source: &'a str, directory: &Path) -> Option<(&'a str, Option<&'a str>)> {
     let tagged = source.match_indices(':').map(|(at, _)| (&source[..at], Some(&source[at + 1..])));
     let mut candidates = [(source, None)].into_iter().chain(tagged);
-    candidates.find(|(path, _)| !path.is_empty() && directory.join(path).exists())
+    candidates.find(|(path, _)| !path.is_empty() && host_path(directory.join(path)).exists())
 }
 
 /// Returns the value of `image` for a plan: an absolute path, or else the name of an image.
-pub(crate) fn resolve(source: &str, scenario_dir: &Path) -> io::Result<String> {
+pub(crate) fn resolve(source: &str, scenario_dir: &Path) -> String {
     // A directory such as `redis` is more likely to hold a service's configuration than its image.
     let is_image = |(path, _): (&str, _)| {
-        let path = scenario_dir.join(path);
+        let path = host_path(scenario_dir.join(path));
         path.join("oci-layout").exists() || path.join("manifest.json").exists()
     };
     let is_archive = |suffix| source.split(':').next().is_some_and(|it| it.ends_with(suffix));
+    let path = project::plan_path(&scenario_dir.join(source));
     if source.starts_with(['.', '/'])
+        || project::archive().is_some_and(|archive| archive.image(&path).is_ok())
         || ARCHIVE_SUFFIXES.into_iter().any(is_archive)
         || split_tag(source, scenario_dir).is_some_and(is_image)
     {
-        return Ok(std::path::absolute(scenario_dir.join(source))?.to_string_lossy().into_owned());
+        return path;
     }
-    Ok(source.to_string())
+    source.to_string()
 }
 
 /// Returns the image that a value from [`resolve`] names. A process loads each image once, so all
 /// runs of a sweep have the same one.
 pub(crate) fn load(source: &str) -> Result<Arc<Image>, PlanError> {
     static LOADED: Mutex<Vec<(String, Arc<Image>)>> = Mutex::new(Vec::new());
+    let (name, source, archive) = (source, &*project::real_word(source), project::archive());
+    let key = format!("{:?}", (source, archive.as_ref().map(|archive| &archive.images)));
     let mut loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some((_, image)) = loaded.iter().find(|(other, _)| other == source) {
+    if let Some((_, image)) = loaded.iter().find(|(other, _)| *other == key) {
         return Ok(image.clone());
     }
     let location = if Path::new(source).is_absolute() {
@@ -57,12 +61,15 @@ pub(crate) fn load(source: &str) -> Result<Arc<Image>, PlanError> {
         Location::Name(source)
     };
     let failed = |problem| PlanError(format!("cannot use the image {source}: {problem}"));
-    let image = Image::load(location, &cache_root().join("images"));
+    let image = match archive {
+        Some(archive) => archive.image(name),
+        None => Image::load(location, &cache_root().join("images")),
+    };
     let image = Arc::new(image.map_err(|error| failed(error.to_string()))?);
     if let Some(name) = image.config.stop_signal.as_ref().filter(|it| parse_signal(it).is_none()) {
         return Err(failed(format!("its stop signal `{name}` is unknown")));
     }
-    loaded.push((source.to_string(), image.clone()));
+    loaded.push((key, image.clone()));
     Ok(image)
 }
 
@@ -136,7 +143,7 @@ pub(crate) fn prepare_boot(program: &Program, boot: &mut Boot) {
     let working_dir = program.working_dir.as_ref().or(image.config.working_dir.as_ref());
     container.working_dir = format!("/{}", working_dir.map_or("", |it| it.trim_start_matches('/')));
     container.volumes = [&image.config.volumes[..], &program.volumes].concat();
-    let directories = program.copy.iter().filter(|(_, source)| Path::new(source).is_dir());
+    let directories = program.copy.iter().filter(|(_, source)| host_path(source).is_dir());
     // A copy to the working directory itself adds to it.
     let is_hiding = |name: &String| Path::new(name).file_name().is_some();
     container.hidden = directories.map(|(name, _)| name.clone()).filter(is_hiding).collect();

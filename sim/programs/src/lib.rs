@@ -27,6 +27,7 @@ mod needs;
 mod placeholders;
 mod preview;
 mod process;
+mod project;
 mod race_reports;
 mod requests;
 mod role_names;

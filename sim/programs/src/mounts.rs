@@ -3,7 +3,7 @@
 use crate::config::{Config, Program, kind_of};
 use crate::needs::cache_root;
 use crate::validate::InvalidSetting;
-use crate::{copy, image};
+use crate::{copy, image, project};
 use squall::engine::scenario::Roster;
 use squall_tracer::image::{HostCopy, Image};
 use squall_tracer::ipc::Mount;
@@ -60,6 +60,11 @@ pub(crate) fn is_host_path(source: &str) -> bool {
     source.starts_with(['.', '/'])
 }
 
+/// Returns the name under which an archive has the files of a bind mount.
+pub(crate) fn packed_name(source: &str, (uid, gid): Owner) -> String {
+    format!("{source} for {uid}:{gid}")
+}
+
 /// Resolves the mounts of all programs. Their host paths must be absolute.
 pub(crate) fn resolve(config: &Config, roster: &Roster) -> Result<Vec<Resolved>, InvalidSetting> {
     let mut entries = Vec::new();
@@ -74,7 +79,10 @@ pub(crate) fn resolve(config: &Config, roster: &Roster) -> Result<Vec<Resolved>,
     let resolve = |entry: &Entry<'_>| {
         resolve_entry(entry, &entries, roster).map_err(|error| {
             let path = ["config", "programs", entry.kind, "mounts", entry.target];
-            InvalidSetting::new(&path, format!("cannot mount {}: {error}", entry.source))
+            InvalidSetting::new(
+                &path,
+                format!("cannot mount {}: {error}", project::real_word(entry.source)),
+            )
         })
     };
     entries.iter().map(resolve).collect()
@@ -115,11 +123,17 @@ fn resolve_entry(entry: &Entry<'_>, all: &[Entry<'_>], roster: &Roster) -> io::R
         mount.owner = entry.owner()?;
     }
     let (mut digest, mut fits_disk) = (None, !is_shared && entry.is_writable());
-    if is_host_path(entry.source) {
-        let files = load_copy(entry.source, mount.owner)?;
+    if is_host_path(entry.source)
+        && let Some(archive) = project::archive()
+    {
+        mount.origin = archive.image(&packed_name(entry.source, mount.owner))?.directory;
+        mount.path = HostCopy::PATH.to_string();
+        fits_disk &= project::host_path(entry.source).is_dir();
+    } else if is_host_path(entry.source) {
+        let files = load_copy(&project::real_word(entry.source), mount.owner)?;
         (mount.origin, mount.path) = (files.directory.clone(), HostCopy::PATH.to_string());
         digest = Some(files.digest.clone());
-        fits_disk &= Path::new(entry.source).is_dir()
+        fits_disk &= project::host_path(entry.source).is_dir()
             && files.entries <= copy::MAX_ENTRIES
             && files.bytes <= copy::MAX_BYTES;
     } else {

@@ -44,7 +44,10 @@ pub struct Need {
 
 impl Need {
     /// Returns the directory in which the software is installed.
-    fn locate(&self, name: &str) -> Option<PathBuf> {
+    pub(crate) fn locate(&self, name: &str) -> Option<PathBuf> {
+        if let Some(archive) = crate::project::archive() {
+            return archive.needs.iter().find(|it| it.0 == name).map(|it| it.1.clone());
+        }
         let mut candidates = match (user_installation(name), &self.debian, &self.dir) {
             (Some(dir), ..) => vec![dir],
             (None, None, _) if self.has_other_version(&cache_dir(name)) => return None,
@@ -243,16 +246,17 @@ pub(crate) fn validate(needs: &Needs, config: &Value) -> Result<(), InvalidSetti
 pub(crate) fn expand(value: &mut Value, needs: &Needs) {
     for (name, need) in needs {
         if let Some(dir) = need.locate(name) {
-            replace(value, &format!("{PLACEHOLDER_START}{name}}}"), &dir.to_string_lossy());
+            let placeholder = format!("{PLACEHOLDER_START}{name}}}");
+            edit_strings(value, &|text| text.replace(&placeholder, &dir.to_string_lossy()));
         }
     }
 }
 
-fn replace(value: &mut Value, from: &str, to: &str) {
+pub(crate) fn edit_strings(value: &mut Value, edit: &dyn Fn(&str) -> String) {
     match value {
-        Value::String(text) => *text = text.replace(from, to),
-        Value::Array(items) => items.iter_mut().for_each(|item| replace(item, from, to)),
-        Value::Object(table) => table.values_mut().for_each(|item| replace(item, from, to)),
+        Value::String(text) => *text = edit(text),
+        Value::Array(items) => items.iter_mut().for_each(|item| edit_strings(item, edit)),
+        Value::Object(table) => table.values_mut().for_each(|item| edit_strings(item, edit)),
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }

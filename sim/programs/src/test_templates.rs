@@ -5,8 +5,8 @@
 
 use crate::config::{Config, Program, Start};
 use crate::executable::is_executable;
-use crate::image;
 use crate::validate::InvalidSetting;
+use crate::{image, project};
 use serde::{Deserialize, Serialize};
 use squall::engine::scenario::tables::Nodes;
 use squall::engine::scenario::{Roster, Scenario};
@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 const DEFAULT_DIRECTORY: &str = "/opt/antithesis/test/v1";
+pub(crate) const HARNESS_DIRECTORIES: [&str; 2] = ["/symbols", "/opt/antithesis/catalog"];
 /// The prefix of files and directories that are neither commands nor templates.
 const HELPER_PREFIX: &str = "helper_";
 /// How many levels of a directory without templates are searched for commands.
@@ -116,7 +117,7 @@ pub(crate) fn discover(
 pub(crate) fn has_harness_files(config: &Config) -> bool {
     let mut images = config.programs.values().filter_map(|program| image::of(program).ok()?);
     let has = |image: &Image, path: &str| image.host_path(path).is_ok_and(|it| it.is_dir());
-    images.any(|it| has(&it, "/symbols") || has(&it, "/opt/antithesis/catalog"))
+    images.any(|it| HARNESS_DIRECTORIES.iter().any(|path| has(&it, path)))
 }
 
 fn list_commands(kind: &str, program: &Program, duration: Span) -> io::Result<Vec<TestCommand>> {
@@ -196,7 +197,9 @@ impl<'a> NodeFiles<'a> {
         let copies =
             self.copies.iter().filter_map(|(to, from)| Some((path.strip_prefix(to).ok()?, from)));
         match copies.min_by_key(|(rest, _)| rest.as_os_str().len()) {
-            Some((rest, from)) => Some(from.components().chain(rest.components()).collect()),
+            Some((rest, from)) => {
+                Some(project::host_path(from.iter().chain(rest).collect::<PathBuf>()))
+            }
             None => self.image?.host_path(path.to_str()?).ok(),
         }
     }

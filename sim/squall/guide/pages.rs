@@ -23,6 +23,8 @@ pages! {
         shrinking "shrinking": "shrink and explain a failure"
         replay "replay": "step through a run; reports and exports"
         determinism "determinism": "keep runs reproducible"
+        sharing "sharing":
+            "run a failure of real programs in another checkout or on another machine"
     }
     "many seeds" {
         sweeping "sweeping": "run many seeds, group failures, accept known ones"

@@ -55,7 +55,8 @@ impl Programs {
     /// ```
     ///
     /// [`holds`](Programs::holds) saves the repro of a violation in `regressions` next to the
-    /// scenario, and runs it first from then on. It names the programs by their absolute paths.
+    /// scenario, and runs it first from then on. The test fails if that repro cannot run,
+    /// unless the repro names its programs by absolute paths.
     pub fn strategy(self, name: impl Into<String>) -> Programs {
         Programs { strategy: Some(name.into()), ..self }
     }
@@ -137,8 +138,8 @@ impl Programs {
             let results = self.run_squall(&["run".into(), repro.clone().into(), "--json".into()]);
             let report = format!("{}\n{}", repro.display(), results.describe());
             assert!(matches!(results.code, Some(0 | 2)), "{report}");
-            // The repro may have the paths of another machine. The search still runs.
             if results.code == Some(2) {
+                assert!(may_have_absolute_paths(&repro), "cannot run {report}");
                 self.print_warning(&format!("warning: cannot run {report}"));
             }
         }
@@ -185,6 +186,13 @@ impl Programs {
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
         }
     }
+}
+
+/// Returns true if a repro may name files that only another machine has, as all older ones do.
+fn may_have_absolute_paths(repro: &Path) -> bool {
+    let text = std::fs::read_to_string(repro).unwrap_or_default();
+    serde_json::from_str::<Value>(&text)
+        .is_ok_and(|repro| repro["plan"]["config"]["host"]["relative_paths"] != true)
 }
 
 /// Returns a path for the results of a sweep that no other test uses.

@@ -1,6 +1,7 @@
 //! The messages between a simulator and its tracer process, and their framing.
 
 use crate::error::Error;
+use crate::portability::{HostFiles, PackRequest, UsedFile};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io::{self, Read, Write};
@@ -55,6 +56,8 @@ pub struct Settings {
     /// Whether nodes share a [`Mount`], so that a node depends on more than its own requests.
     #[doc(hidden)]
     pub has_shared_mounts: bool,
+    #[doc(hidden)]
+    pub host_files: HostFiles,
 }
 
 /// The behaviour of a node's disk.
@@ -179,6 +182,9 @@ pub struct Request {
     pub dump: Option<DumpRequest>,
     /// If true, the other fields are ignored, and the response has only [`Response::coverage`].
     pub ends_coverage: bool,
+    /// If set, the other fields are ignored, and the response has only `used_files`.
+    #[doc(hidden)]
+    pub pack: Option<Box<PackRequest>>,
     /// If set, the other fields except `node` are ignored.
     pub(crate) snapshot: Option<SnapshotRequest>,
 }
@@ -708,6 +714,9 @@ pub struct Response {
     pub dumps: Vec<NodeDump>,
     /// The answer to [`Request::ends_coverage`].
     pub coverage: CoverageReport,
+    /// The files that the node has used, or the regular files whose contents have been packed.
+    #[doc(hidden)]
+    pub used_files: Vec<UsedFile>,
     /// The last process that has crashed during the request.
     pub crash: Option<Crash>,
     /// Warnings that this node has not reported before.

@@ -39,6 +39,8 @@ pub mod image;
 mod interleaving;
 pub mod ipc;
 mod net;
+#[doc(hidden)]
+pub mod portability;
 mod random;
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
@@ -95,6 +97,9 @@ pub fn take_part() -> Option<std::process::ExitCode> {
     #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
     if std::env::args_os().nth(1).is_some_and(|argument| argument == MARKER) {
         return Some(server::serve());
+    } else if std::env::args_os().nth(1).is_some_and(|it| it == portability::CPUID_MARKER) {
+        arch::cpu_model::exit_if_cpuid_faults();
+        return Some(std::process::ExitCode::FAILURE);
     }
     None
 }

@@ -110,6 +110,10 @@ impl Server {
                 dump::dump_nodes(self.shared.settings.cores.as_ref(), &self.nodes, request)?;
             return Ok(Response { dumps, ..Response::default() });
         }
+        if let Some(request) = &request.pack {
+            let packed = crate::image::pack::write(request, &self.shared.host);
+            return Ok(Response { used_files: packed.during("pack")?, ..Response::default() });
+        }
         if request.ends_coverage {
             let mut coverage = self.shared.coverage.take().unwrap_or_default();
             self.nodes.values().for_each(|node| node.read_final_counters(&mut coverage));

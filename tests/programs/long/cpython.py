@@ -50,7 +50,7 @@ def read_results(directory: Path) -> dict[str, str]:
 def run_natively(command: list[str], directory: Path) -> dict[str, str]:
     directory.mkdir()
     path = "/usr/sbin:/usr/bin:/sbin:/bin"
-    environment = {"PATH": path, "HOME": str(directory), "LANG": "C.UTF-8"}
+    environment = {"PATH": path, "HOME": str(directory), "LANG": "C.UTF-8", "TZ": "UTC"}
     with open(directory / "output", "w") as log:
         subprocess.run(
             command,

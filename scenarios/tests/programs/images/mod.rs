@@ -343,3 +343,22 @@ pub(crate) fn links_of_the_image_never_lead_to_the_host() {
     assert_eq!((count(&outside), count(&outside.join("conf"))), (1, 1));
     assert_eq!(project.read("outside/conf/file"), "intact");
 }
+
+pub(crate) fn repro_moves_and_packs_with_its_mounts() {
+    let (project, moved) = (Project::new("packed"), Project::new("moved"));
+    let mut layer = script("say $(cat /data/seed /app/used) /app/*; sleep 1; exit 3");
+    layer.file("data/seed", 0o644, "volume\n");
+    project.build("image", &json!({"Cmd": ["main"], "Volumes": {"/data": {}}}), layer);
+    project.write("app/used", "mount\n");
+    project.write("app/unread", "secret\n");
+    project.configure("image = 'image'\nmounts = { '/app' = './app' }");
+    project.squall("run it.toml --seed 1 --pin it.json", 1);
+    fs::rename(&project.0, &moved.0).expect("cannot move the project");
+    let listing = moved.squall("pack it.json", 0);
+    assert!(listing.contains("moved/app/used\n") && !listing.contains("unread"), "{listing}");
+    for name in ["app", "image", "cache"] {
+        fs::remove_dir_all(moved.0.join(name)).expect("cannot remove the directory");
+    }
+    let output = moved.squall("run it.squall.tgz", 1);
+    assert!(output.contains("volume mount /app/") && !output.contains("squall: "), "{output}");
+}

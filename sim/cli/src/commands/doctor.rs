@@ -5,7 +5,7 @@ use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::select_scenarios;
-use squall_engine::subject::Finding;
+use squall_engine::subject::{Finding, Portability};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct DoctorArgs {
@@ -23,10 +23,12 @@ pub(crate) fn run_doctor(
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let is_general = args.scenarios.is_empty();
+    let mut programs = None;
     let findings = if is_general {
+        programs = catalogue.subjects().find_map(|(_, subject)| subject.portability());
         protocol_findings(catalogue)
     } else {
-        scenario_findings(catalogue, args, console)?
+        scenario_findings(catalogue, args, &mut programs, console)?
     };
     let mut exit = Exit::Fine;
     for (name, Finding { what, remedy }) in findings {
@@ -43,6 +45,11 @@ pub(crate) fn run_doctor(
                 console.print_line(&format!("{head}   {name}: {what}"))?;
                 console.print_line(&format!("        {remedy}"))?;
             }
+        }
+    }
+    if exit == Exit::Fine && !args.script {
+        for warning in programs.iter().flat_map(|programs| programs.host_warnings()) {
+            console.print_line(&format!("{} {warning}", console.paint.warning("warning")))?;
         }
     }
     if is_general {
@@ -102,15 +109,18 @@ fn add_new_findings(findings: &mut Vec<(String, Finding)>, scenario: &str, found
     }
 }
 
-/// Returns each finding once, with the first scenario that it concerns.
-fn scenario_findings(
-    catalogue: &Catalogue,
+/// Returns each finding once, with the first scenario that it concerns. Sets `programs` if a
+/// scenario has real programs.
+fn scenario_findings<'a>(
+    catalogue: &'a Catalogue,
     args: &DoctorArgs,
+    programs: &mut Option<&'a dyn Portability>,
     console: &mut Console<'_>,
 ) -> Result<Vec<(String, Finding)>, CliError> {
     let mut findings: Vec<(String, Finding)> = Vec::new();
     for scenario in select_scenarios(catalogue, &args.scenarios, &[], console)? {
         let (subject, plan) = (scenario.planner.subject(), scenario.planner.plan(0)?);
+        *programs = programs.or(subject.portability());
         let mut found = subject.needs(&plan);
         if !args.script {
             found.extend(subject.check_host(&plan));

@@ -162,7 +162,7 @@ fn find_unrecorded_target<'a>(
     let (subject, plan) = if !is_stored_run(name) {
         let (selected, seed) = select_seed(catalogue, &options.source, console)?;
         (selected.planner.subject(), selected.planner.plan(seed)?)
-    } else if name.ends_with(repro_file::EXTENSION) && seed.is_none() && sets.is_empty() {
+    } else if repro_file::is_repro(name) && seed.is_none() && sets.is_empty() {
         let (subject, repro) = repro_file::read(catalogue, name)?;
         // The repro of a violation may be stale, which only its recording shows.
         if repro.signature.as_deref() != Some(UNDECIDED_SIGNATURE) {

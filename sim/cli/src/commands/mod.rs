@@ -14,6 +14,7 @@ pub(crate) mod list;
 pub(crate) mod maelstrom;
 pub(crate) mod man;
 pub(crate) mod new;
+pub(crate) mod pack;
 pub(crate) mod replay;
 pub(crate) mod report;
 pub(crate) mod run;

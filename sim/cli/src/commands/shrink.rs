@@ -133,7 +133,7 @@ fn nondeterminism_error(first: &str, second: Option<&str>) -> String {
 
 /// Returns the default repro path, such as `raft-partition-42.json` or `found-small.json`.
 fn default_repro_path(name: &str, origin: &Origin) -> String {
-    if let Some(stem) = name.strip_suffix(repro_file::EXTENSION) {
+    if let Some(stem) = repro_file::stem(name) {
         return format!("{stem}-small.json");
     }
     format!("{}.json", run_file_stem(name, &origin.seed))

@@ -36,7 +36,7 @@ pub(crate) fn load_failing_run<'a>(
         return Err(CliError::Usage("--request needs a scenario and --seed".to_string()));
     }
     let name = source.clone();
-    if source.ends_with(repro_file::EXTENSION) {
+    if repro_file::is_repro(source) {
         if seed.is_some() {
             let message =
                 format!("{source} is a repro, which already determines the run: omit --seed");

@@ -43,7 +43,7 @@ pub(crate) fn parse_duration(option: &str, text: &str) -> Result<Duration, CliEr
 
 /// Returns true if the argument is a file path rather than a catalogue name.
 pub(crate) fn is_file_path(argument: &str) -> bool {
-    let ends = [".toml", ".json", ".trace"].iter().any(|end| argument.ends_with(end));
+    let ends = [".toml", ".json", ".tgz", ".trace"].iter().any(|end| argument.ends_with(end));
     ends || is_compose_file(argument)
         || ["./", "../", "/"].iter().any(|start| argument.starts_with(start))
 }
@@ -205,7 +205,7 @@ pub(crate) fn parse_catalogue_scenario(name: &str, text: &str) -> Result<Documen
 }
 
 fn read_scenario_file(path: &str) -> Result<Document, CliError> {
-    if path.ends_with(".json") || path.ends_with(".trace") {
+    if super::repro_file::is_repro(path) || path.ends_with(".trace") {
         let message = format!("{path}: not a scenario; scenarios are .toml files");
         return Err(CliError::Usage(message));
     }

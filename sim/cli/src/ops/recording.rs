@@ -52,7 +52,7 @@ pub(crate) fn load_run<'a>(
         recording.set_log_filter(log_filter::active());
         return Ok(LoadedRun { recording, args, code: None, is_shrunk: false });
     }
-    if name.ends_with(repro_file::EXTENSION) {
+    if repro_file::is_repro(name) {
         let (subject, repro) = repro_file::read(catalogue, name)?;
         repro_file::announce_commands(subject, &repro, name, console);
         repro_file::warn_changed_files(subject, &repro, name, console);
@@ -80,7 +80,7 @@ pub(crate) fn load_run<'a>(
 
 /// Returns true if the argument names a trace or a repro, and not a scenario.
 pub(crate) fn is_stored_run(name: &str) -> bool {
-    name.ends_with(".trace") || name.ends_with(repro_file::EXTENSION)
+    name.ends_with(".trace") || repro_file::is_repro(name)
 }
 
 /// Returns the one scenario and the seed that the arguments name.

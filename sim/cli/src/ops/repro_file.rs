@@ -9,7 +9,7 @@ use crate::ops::inputs::{self, SelectedScenario, UNKNOWN_PROTOCOL_HINT};
 use crate::output::formatting::shell_quote;
 use squall_engine::plan::Plan;
 use squall_engine::run::Outcome;
-use squall_engine::subject::{PlanError, ProgramCommand, Report, Subject};
+use squall_engine::subject::{PlanError, ProgramCommand, Report, ReproParts, Subject};
 use squall_engine::trace::Reader;
 use squall_explore::repro::{DigestRecorder, Divergence, Origin, Repro, ReproError, StoredRepro};
 use squall_explore::{Executor, FinishedRun, files};
@@ -19,20 +19,55 @@ use std::path::Path;
 pub(crate) use squall_explore::repro::{is_stale, planner_from_origin, regenerate_plan};
 
 pub(crate) const EXTENSION: &str = ".json";
+pub(crate) const ARCHIVE_EXTENSION: &str = ".squall.tgz";
 
-/// Reads and validates a repro file, and returns its protocol and contents.
+/// Returns the path of a repro or an archive without its extension, or `None` for any other path.
+pub(crate) fn stem(path: &str) -> Option<&str> {
+    [EXTENSION, ARCHIVE_EXTENSION, ".tgz"].iter().find_map(|end| path.strip_suffix(end))
+}
+
+/// Returns true if an argument names a file that [`read`] opens.
+pub(crate) fn is_repro(path: &str) -> bool {
+    stem(path).is_some()
+}
+
+fn is_archive(path: &str) -> bool {
+    is_repro(path) && !path.ends_with(EXTENSION)
+}
+
+fn read_text(catalogue: &Catalogue, path: &str) -> Result<String, CliError> {
+    if !is_archive(path) {
+        return inputs::read_file_with_hint(path);
+    }
+    let Some(programs) = catalogue.subjects().find_map(|(_, subject)| subject.portability()) else {
+        return Err(CliError::Usage(format!("{path}: this program cannot run real programs")));
+    };
+    Ok(programs.read_archive(Path::new(path))?)
+}
+
+/// Reads and validates a repro file or an archive, and returns its protocol and contents. The plan
+/// then refers to the archive's files, or to the project on this host.
 pub(crate) fn read<'a>(
     catalogue: &'a Catalogue,
     path: &str,
 ) -> Result<(&'a dyn Subject, StoredRepro), CliError> {
-    let text = inputs::read_file_with_hint(path)?;
+    let text = read_text(catalogue, path)?;
     let file_error = |error: ReproError| CliError::Usage(error.format_with_file(path));
-    let repro = StoredRepro::parse(&text).map_err(file_error)?;
+    let mut repro = StoredRepro::parse(&text).map_err(file_error)?;
     let protocol = &repro.plan.scenario.protocol;
     let Some(subject) = catalogue.subject(protocol) else {
         let message = format!("this program has no protocol `{protocol}`; {UNKNOWN_PROTOCOL_HINT}");
         return Err(file_error(ReproError::at_key("plan.scenario.protocol", &text, message)));
     };
+    if let Some(portability) = subject.portability() {
+        let Repro { plan, origin, .. } = &mut repro.repro;
+        let parts = ReproParts { plan, text: &mut origin.text, sets: &mut origin.sets };
+        if is_archive(path) {
+            portability.use_archive(parts, Path::new(path));
+        } else {
+            repro.notes = portability.relocate(parts, Path::new(path));
+        }
+    }
     repro.check(subject, path, &text)?;
     if subject.starts_programs() {
         crate::host::node_names::register(&repro.plan.cluster);
@@ -40,13 +75,17 @@ pub(crate) fn read<'a>(
     Ok((subject, repro))
 }
 
-/// Warns about each executable or script that has changed since the repro was recorded.
+/// Says where the repro's files were found, and warns about each that has changed since it was
+/// recorded.
 pub(crate) fn warn_changed_files(
     subject: &dyn Subject,
-    repro: &Repro,
+    repro: &StoredRepro,
     path: &str,
     console: &mut Console<'_>,
 ) {
+    for note in &repro.notes {
+        console.eprint_line(&escape_newlines(&format!("squall: note: {path}: {note}")));
+    }
     let commands = subject.commands(&repro.plan);
     let files: BTreeSet<_> = commands.iter().flat_map(|command| &command.changed_files).collect();
     for file in files {
@@ -87,7 +126,7 @@ pub(crate) fn format_command(command: &ProgramCommand) -> String {
 }
 
 /// The console lets newlines through, with which a repro could forge a line of squall's output.
-fn escape_newlines(text: &str) -> String {
+pub(crate) fn escape_newlines(text: &str) -> String {
     text.replace('\n', "\\n")
 }
 
@@ -125,6 +164,7 @@ pub(crate) fn find_substitute(
     outcome: &Outcome,
     console: &mut Console<'_>,
 ) -> Result<Option<Substitute>, CliError> {
+    note_host_differences(executor.subject(), (path, repro), outcome, console);
     if !is_stale(repro, outcome) {
         return Ok(None);
     }
@@ -175,6 +215,24 @@ pub(crate) fn describe_changes(
     let unapplied = run.report.unapplied.iter();
     lines.extend(unapplied.map(|text| format!("no longer applies: {text}")));
     Ok(lines)
+}
+
+/// Names the facts of this host that differ from the recorded ones, if the run does too.
+pub(crate) fn note_host_differences(
+    subject: &dyn Subject,
+    (path, repro): (&str, &Repro),
+    outcome: &Outcome,
+    console: &mut Console<'_>,
+) {
+    let has_diverged = match &repro.digest {
+        Some(digest) => *digest != outcome.digest.to_string(),
+        None => is_stale(repro, outcome),
+    };
+    if has_diverged && let Some(portability) = subject.portability() {
+        for line in portability.host_differences(&repro.plan) {
+            console.eprint_line(&escape_newlines(&format!("squall: {path}: {line}")));
+        }
+    }
 }
 
 /// Returns a file stem that identifies a run, such as `raft-partition-42`.

@@ -5,6 +5,7 @@ mod adapter;
 mod capabilities;
 mod declared;
 mod options;
+mod portability;
 mod search;
 mod thread_delays;
 mod validate;
@@ -14,6 +15,7 @@ pub use adapter::ProtocolSubject;
 pub use capabilities::Capabilities;
 pub use declared::{DeclaredOperations, declared_name};
 pub use options::{Decisions, OutputPaths, Report, RunOptions, RunOutput};
+pub use portability::{Portability, RecordFn, ReproParts};
 pub use search::Stalls;
 pub use thread_delays::{DelayScript, ThreadDelay};
 
@@ -218,6 +220,12 @@ pub trait Subject: Send + Sync {
     /// Returns the interpreter of declared operations, if the protocol's scenarios can have them.
     #[doc(hidden)]
     fn declared_operations(&self) -> Option<&dyn DeclaredOperations> {
+        None
+    }
+
+    /// Returns the operations that move plans, if these depend on files of the host.
+    #[doc(hidden)]
+    fn portability(&self) -> Option<&dyn Portability> {
         None
     }
 

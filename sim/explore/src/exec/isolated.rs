@@ -237,6 +237,10 @@ impl Subject for Isolated {
 
     squall_engine::forward_to_run_with!();
 
+    fn portability(&self) -> Option<&dyn squall_engine::subject::Portability> {
+        self.subject.portability()
+    }
+
     fn declared_operations(&self) -> Option<&dyn squall_engine::subject::DeclaredOperations> {
         self.subject.declared_operations()
     }

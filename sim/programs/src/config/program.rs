@@ -1,6 +1,7 @@
 //! The table `[config.programs.KIND]`.
 
 use super::{Limits, Ready, Restart, Role, environment, is_default};
+use crate::project::host_path;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use squall::prelude::Span;
@@ -161,7 +162,7 @@ impl Program {
         }
         let is_copied = |(name, source): (&String, &String)| {
             relative(path).strip_prefix(relative(name)).is_ok_and(|rest| {
-                rest.as_os_str().is_empty() || Path::new(source).join(rest).is_file()
+                rest.as_os_str().is_empty() || host_path(Path::new(source).join(rest)).is_file()
             })
         };
         self.files.keys().any(|name| relative(name) == relative(path))

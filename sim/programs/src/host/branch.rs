@@ -4,6 +4,7 @@ use super::Run;
 use crate::config::{Config, Program, kind_of};
 use crate::executable::{check_installed, has_script_extension, locate_on_user_path};
 use crate::process::launch_command;
+use crate::project::{host_path, real_path};
 use squall::engine::inspection::{Inspection, StoppedRun};
 use squall::engine::subject::PlanError;
 use squall::prelude::*;
@@ -108,12 +109,13 @@ fn find_scenario_file(word: &str, program: &Program, config: &Config, run: &Run)
     let path = Path::new(word);
     if path.is_absolute() || program.provides(word) {
         return None;
-    } else if path.is_file() {
-        return Some(std::path::absolute(path).ok()?.to_string_lossy().into_owned());
+    } else if host_path(path).is_file() {
+        return Some(real_path(path).to_string_lossy().into_owned());
     }
     let suffix = path.strip_prefix(".").unwrap_or(path);
     let mut words = config.all_commands(&run.roster).into_iter().flat_map(|(_, words)| words);
-    let is_same = |other: &Path| other.is_absolute() && other.ends_with(suffix) && other.is_file();
+    let is_same =
+        |other: &Path| other.is_absolute() && other.ends_with(suffix) && host_path(other).is_file();
     words.find(|other| is_same(Path::new(other))).cloned()
 }
 

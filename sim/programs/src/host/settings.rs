@@ -2,6 +2,8 @@
 
 use crate::address::{Addresses, hosts_file};
 use crate::config::{Config, Filesystem, Program, Threads};
+use crate::project;
+use crate::subject::packing;
 use squall::code_coverage::Collector;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::fault::{Crash, Fault, KindSpec};
@@ -42,6 +44,11 @@ pub(super) fn tracer_settings(
     settings.shuffle_threads = config.threads == Threads::Shuffled;
     settings.can_exhaust = kinds.iter().any(|kind| matches!(kind, KindSpec::Exhaust(_)));
     settings.has_images = config.programs.values().any(Program::has_image);
+    let restarts = plan.faults.iter().filter_map(|fault| Some(&fault.restart.as_ref()?.config));
+    let configs = restarts.flat_map(|overrides| overrides.values()).chain([&plan.config]);
+    settings.host_files =
+        project::host_files(&configs.map(ToString::to_string).collect::<String>());
+    settings.host_files.records_use = packing::is_recording();
     settings.measures_coverage = Collector::current().is_some();
     settings.disk = disk_settings(&plan.faults, config);
     settings.tcp.retransmit = stream.retransmit.as_nanos();

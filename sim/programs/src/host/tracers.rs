@@ -89,7 +89,10 @@ impl LeasedTracer {
             self.expect_branches();
         }
         let tracker = self.tracker.clone();
-        self.get().request_with(request, &|| tracker.iter().for_each(|it| it.makes_progress()))
+        let progress = || tracker.iter().for_each(|it| it.makes_progress());
+        let mut response = self.get().request_with(request, &progress)?;
+        crate::subject::packing::record(&mut response.used_files);
+        Ok(response)
     }
 
     pub(super) fn expect_branches(&mut self) {

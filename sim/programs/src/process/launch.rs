@@ -3,7 +3,7 @@
 use super::Supervisor;
 use crate::config::Program;
 use crate::host::Run;
-use crate::{copy, image, placeholders};
+use crate::{copy, image, placeholders, project};
 use squall::engine::units::Bytes;
 use squall::prelude::{NodeId, Ratio, Span};
 use squall_tracer::ipc::{Boot, Command, RareSites};
@@ -53,6 +53,8 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     let words = program.commands().flatten().chain(program.environment.values());
     boot.referenced = words.map(expand).collect();
     boot.referenced.extend(run.cluster().command_words_on(node).map(expand));
+    // A link, a `#!` line or a library path can name the project by its real path.
+    boot.referenced.iter_mut().for_each(|word| *word = project::real_word(word));
     let limits = &mut boot.limits;
     limits.memory = program.limits.memory.map_or(limits.memory, Bytes::count);
     limits.disk = program.limits.disk.map_or(limits.disk, Bytes::count);

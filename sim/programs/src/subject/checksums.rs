@@ -3,7 +3,7 @@
 
 use crate::config::{Config, Program};
 use crate::executable::{has_script_extension, is_on_node, locate};
-use crate::{copy, image, mounts};
+use crate::{copy, image, mounts, project};
 use squall::engine::scenario::Roster;
 use squall::engine::subject::{PlanError, ProgramCommand};
 use std::collections::BTreeMap;
@@ -15,6 +15,8 @@ use std::sync::{Mutex, PoisonError};
 /// Maps a path to `crc32:CHECKSUM:LENGTH`, or to an empty string for a missing program. Maps an
 /// image to its digest.
 pub(super) type Checksums = BTreeMap<String, String>;
+
+pub(super) const MOUNT_PREFIX: &str = "mount:";
 
 /// Records the checksums of the executable and scripts of `command`, and of the host files in
 /// `program.copy`.
@@ -40,7 +42,7 @@ pub(super) fn record_image(program: &Program, checksums: &mut Checksums) -> Resu
 
 /// Returns the key for the digest of a bind mount, whose source may also be that of a `copy`.
 pub(super) fn mount_key(source: &str) -> String {
-    format!("mount:{source}")
+    format!("{MOUNT_PREFIX}{source}")
 }
 
 /// Returns what a configuration starts, with the files that have changed since `recorded`. An image
@@ -51,6 +53,8 @@ pub(super) fn list_commands(
     recorded: &Checksums,
 ) -> Vec<ProgramCommand> {
     let mut commands = Vec::new();
+    // The files of an archive cannot change, and its images have other digests.
+    let recorded = if project::archive().is_some() { &Checksums::new() } else { recorded };
     let mounts = mounts::resolve(config, roster).unwrap_or_default();
     for (kind, program) in &config.programs {
         let Some(source) = &program.image else { continue };
@@ -75,6 +79,12 @@ pub(super) fn list_commands(
         let changed = changed_files(words, program, recorded);
         commands.push(ProgramCommand::new(kind.to_string(), words.to_vec(), changed));
     }
+    for command in &mut commands {
+        command.words.iter_mut().for_each(|word| *word = project::real_word(word));
+        for file in &mut command.changed_files {
+            *file = project::real_word(&file.to_string_lossy()).into();
+        }
+    }
     commands
 }
 
@@ -87,7 +97,7 @@ fn changed_files(command: &[String], program: &Program, recorded: &Checksums) ->
 
 /// Returns the path of the command's program, the absolute paths of its scripts, and the sources of
 /// `copy`.
-fn host_files(command: &[String], program: &Program) -> Vec<String> {
+pub(super) fn host_files(command: &[String], program: &Program) -> Vec<String> {
     if program.has_image() {
         return program.copy.values().cloned().collect();
     }
@@ -103,26 +113,27 @@ fn host_files(command: &[String], program: &Program) -> Vec<String> {
 
 /// Returns the checksum of `path`, or an empty string if it is unreadable. Results are cached per
 /// process, because a sweep parses its scenario many times.
-fn cached_checksum(path: &str) -> String {
+pub(super) fn cached_checksum(path: &str) -> String {
     static CACHE: Mutex<Checksums> = Mutex::new(BTreeMap::new());
     if !Path::new(path).is_absolute() {
         return String::new();
     }
     let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
-    cache.entry(path.to_string()).or_insert_with(|| checksum(path).unwrap_or_default()).clone()
+    let key = project::host_path(path).display().to_string();
+    cache.entry(key).or_insert_with(|| checksum(path).unwrap_or_default()).clone()
 }
 
 /// Computes the checksum of a file or directory. For a directory, it covers the names and contents
 /// of all files.
 fn checksum(path: &str) -> io::Result<String> {
     let (path, mut hasher, mut length) = (Path::new(path), crc32fast::Hasher::new(), 0);
-    if path.is_dir() {
+    if project::host_path(path).is_dir() {
         for file in copy::list_files(path)?.iter().filter(|file| !file.is_directory()) {
             hasher.update(file.suffix.as_bytes());
             length += hash_file(&file.path, &mut hasher)?;
         }
     } else {
-        length = hash_file(path, &mut hasher)?;
+        length = hash_file(&project::host_path(path), &mut hasher)?;
     }
     Ok(format!("crc32:{:08x}:{length}", hasher.finalize()))
 }

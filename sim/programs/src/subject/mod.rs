@@ -4,6 +4,8 @@ mod checksums;
 mod control;
 mod inspect;
 mod load_generators;
+mod moving;
+pub(crate) mod packing;
 mod plan_config;
 mod unused_properties;
 
@@ -12,7 +14,7 @@ use crate::config::Config;
 use crate::host::{ProgramHost, ProgramProtocol, Run, coverage, dumps, prelude};
 use crate::validate::InvalidSetting;
 use crate::workloads::declared;
-use crate::{doctor, health, image, needs, test_templates, validate_commands};
+use crate::{doctor, health, image, needs, project, test_templates, validate_commands};
 use checksums::Checksums;
 use plan_config::{CHECKSUMS_KEY, SplitPlan, TEST_COMMANDS_KEY, declared_needs};
 use serde_json::Value;
@@ -60,6 +62,13 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     }
 
     fn typed(&self, document: &Document) -> Result<(Scenario, Value), ScenarioError> {
+        if let Some((source, rest)) = document.split_config_key(project::SOURCE_KEY) {
+            let _files = project::enter_source(source.as_ref())
+                .map_err(|error| document.error_at(&["config", project::SOURCE_KEY], error.0))?;
+            let (scenario, mut config) = self.typed(&rest)?;
+            config[project::SOURCE_KEY] = source.into();
+            return Ok((scenario, config));
+        }
         if let Some(subject) = P::WORKLOAD_SUBJECT
             && ["workload", "operations"].iter().any(|key| document.has_key(&["config", key]))
         {
@@ -89,6 +98,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         if let Some(subject) = workload_subject::<P>(plan) {
             return subject.check(name, plan);
         }
+        let _files = project::enter(&plan.config).map_err(|error| plan_error(name, error.0))?;
         let (plan, config) = parse_plan::<P>(name, plan)?;
         self.0.check(name, &plan)?;
         needs::validate(&declared_needs(&plan.config), &plan.config)
@@ -110,6 +120,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         if let Some(subject) = workload_subject::<P>(plan) {
             return subject.check_as_scenario(name, plan);
         }
+        let _files = project::enter(&plan.config).map_err(|error| plan_error(name, error.0))?;
         let (plan, config) = parse_plan::<P>(name, plan)?;
         self.0.check_as_scenario(name, &plan)?;
         P::validate(&plan.as_scenario(), &config).map_err(|error| plan_error(name, error.message))
@@ -123,6 +134,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         if let Some(subject) = workload_subject::<P>(plan) {
             return subject.run_with(plan, options);
         }
+        let _files = project::enter(&plan.config)?;
         let tracker = options.tracker.clone();
         let (mut output, findings, assertions) = self.run_once(plan, options, Purpose::Verdict)?;
         let outcome = &mut output.report.outcome;
@@ -143,6 +155,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         request: &InspectionRequest,
         tracker: Option<Rc<dyn HandlerTracker>>,
     ) -> Result<Inspection, PlanError> {
+        let _files = project::enter(&plan.config)?;
         match workload_subject::<P>(plan) {
             Some(subject) => subject.inspect(plan, request, tracker),
             None => inspect::inspect(&self.0, plan, request, tracker),
@@ -159,20 +172,21 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         Some(&declared::Variation)
     }
 
+    fn portability(&self) -> Option<&dyn squall::engine::subject::Portability> {
+        Some(self)
+    }
+
     fn starts_programs(&self) -> bool {
         true
     }
 
     fn commands(&self, plan: &Plan) -> Vec<ProgramCommand> {
+        let _files = project::enter(&plan.config);
         let Ok(SplitPlan { plan, checksums, test_commands, .. }) = SplitPlan::new(plan) else {
             return Vec::new();
         };
-        let restarts = plan.faults.iter().filter_map(|fault| fault.restart.as_ref());
-        let overridden = restarts.map(|restart| merge_config(&plan.config, &restart.config));
-        let mut commands = Vec::new();
-        for config in [plan.config.clone()].into_iter().chain(overridden) {
-            let Ok(config) = plan_config::parse::<P>(&config) else { continue };
-            let (config, roster) = (P::programs(&config), Roster::new(&plan.cluster, &[]));
+        let (mut commands, roster) = (Vec::new(), Roster::new(&plan.cluster, &[]));
+        for config in all_configs::<P>(&plan) {
             for command in checksums::list_commands(&config, &roster, &checksums) {
                 if !commands.contains(&command) {
                     commands.push(command);
@@ -210,10 +224,12 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     }
 
     fn needs(&self, plan: &Plan) -> Vec<Finding> {
+        let _files = project::enter(&plan.config);
         check_needs(plan)
     }
 
     fn check_host(&self, plan: &Plan) -> Vec<Finding> {
+        let _files = project::enter(&plan.config);
         let mut findings = vec![doctor::check_tracing()];
         if let Ok((plan, config)) = parse_plan::<P>(&plan.name, plan) {
             let roster = Roster::new(&plan.cluster, &[]);
@@ -359,6 +375,16 @@ fn start_run<P: ProgramProtocol>(
     Ok(StartedRun { plan, config, programs, run })
 }
 
+/// Returns the configuration of a [`SplitPlan`], and those that its restarts lead to.
+fn all_configs<P: ProgramProtocol>(plan: &Plan) -> Vec<Config> {
+    let restarts = plan.faults.iter().filter_map(|fault| fault.restart.as_ref());
+    let overridden = restarts.map(|restart| merge_config(&plan.config, &restart.config));
+    let configs = [plan.config.clone()].into_iter().chain(overridden);
+    configs
+        .filter_map(|config| Some(P::programs(&plan_config::parse::<P>(&config).ok()?)))
+        .collect()
+}
+
 /// Checks that a restart leaves each node with an image or without one, and with its mounts.
 fn check_restart_images(base: &Config, overridden: &Config) -> Result<(), String> {
     for (kind, program) in &overridden.programs {
@@ -418,7 +444,7 @@ fn validate_restarts<P: ProgramProtocol>(
     Ok(())
 }
 
-/// Makes the host paths in `config` and in the scenario's restart faults absolute. Returns the
+/// Resolves the host paths in `config` and in the scenario's restart faults. Returns the
 /// value for `plan.config`, which includes the checksums of those files.
 fn resolve_host_files<P: ProgramProtocol>(
     scenario: &mut Scenario,
@@ -471,6 +497,7 @@ fn resolve_host_files<P: ProgramProtocol>(
     }
     debug_assert!(base.get(CHECKSUMS_KEY).is_none(), "`[config]` has a key that plans reserve");
     base[CHECKSUMS_KEY] = Value::from_iter(checksums);
+    moving::record_host(&mut base);
     plan_config::add_defaults(&mut base, scenario, &P::programs(config));
     Ok(base)
 }

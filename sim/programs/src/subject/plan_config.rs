@@ -8,7 +8,7 @@ use crate::host::{ProgramProtocol, TracerOptions, may_have_disk_faults};
 use crate::needs::{self, Needs};
 use crate::test_templates::TestCommand;
 use crate::validate::{InvalidSetting, find_name_fault};
-use crate::{copy, mounts};
+use crate::{copy, mounts, project};
 use serde::Deserialize;
 use serde_json::Value;
 use squall::engine::plan::Plan;
@@ -56,6 +56,8 @@ impl SplitPlan {
     pub(super) fn new(plan: &Plan) -> Result<SplitPlan, PlanError> {
         let mut plan = plan.clone();
         let checksums = take_key(&mut plan.config, CHECKSUMS_KEY)?;
+        take_key::<super::moving::RecordedHost>(&mut plan.config, super::moving::HOST_KEY)?;
+        take_key::<String>(&mut plan.config, project::SOURCE_KEY)?;
         let has_durable_start = take_key(&mut plan.config, DURABLE_START_KEY)?;
         let tracing = TracerOptions {
             syscall_log: take_key(&mut plan.config, STRACE_KEY)?,
@@ -124,7 +126,7 @@ pub(super) fn restart_overrides(scenario: &mut Scenario) -> impl Iterator<Item =
     restarts.map(|restart| &mut restart.config).chain(chaos)
 }
 
-/// Makes the host paths in `table` absolute, so that the plan can be run from any directory.
+/// Gives the host paths in `table` the form that they have in a plan; see [`project`].
 ///
 /// `table` is either a whole configuration or the overrides of a restart fault. `effective` is the
 /// parsed configuration with `table` applied.
@@ -140,8 +142,7 @@ pub(super) fn resolve_paths<P: ProgramProtocol>(
     for (kind, program) in &config.programs {
         let slot = table.pointer_mut(&format!("/programs/{kind}/image"));
         if let Some((slot, source)) = slot.zip(program.image.as_ref()) {
-            let locate = |error: io::Error| InvalidSetting::new(&["config"], error.to_string());
-            *slot = crate::image::resolve(source, scenario_dir).map_err(locate)?.into();
+            *slot = crate::image::resolve(source, scenario_dir).into();
         }
     }
     let mut commands: Vec<(String, &str, &[String])> = Vec::new();
@@ -166,7 +167,10 @@ pub(super) fn resolve_paths<P: ProgramProtocol>(
         }
     }
     if let Some(Value::String(keep)) = table.get_mut("keep") {
-        *keep = resolve_path(keep, scenario_dir).map_err(locate)?;
+        *keep = std::path::absolute(resolve_path(keep, scenario_dir))
+            .map_err(locate)?
+            .display()
+            .to_string();
     }
     Ok(())
 }
@@ -183,9 +187,8 @@ fn resolve_copies(
                 let path = ["config", "programs", kind, "copy", name];
                 InvalidSetting::new(&path, format!("cannot copy `{name}`: {error}"))
             };
-            let path = std::path::absolute(scenario_dir.join(&*source)).map_err(locate)?;
-            copy::list_files(&path).map_err(locate)?;
-            *source = path.to_string_lossy().into_owned();
+            *source = project::plan_path(&scenario_dir.join(&*source));
+            copy::list_files(Path::new(source)).map_err(locate)?;
             let copies = table.pointer_mut(&format!("/programs/{kind}/copy"));
             if let Some(slot) = copies.and_then(|copies| copies.get_mut(name)) {
                 *slot = source.as_str().into();
@@ -203,13 +206,14 @@ fn resolve_mount_sources(
 ) -> Result<(), InvalidSetting> {
     for (kind, program) in &config.programs {
         for (target, source) in program.mounts.iter().filter(|it| mounts::is_host_path(it.1)) {
-            let path = scenario_dir.join(source).canonicalize().map_err(|error| {
-                let key = ["config", "programs", kind, "mounts", target];
-                InvalidSetting::new(&key, format!("cannot mount {source}: {error}"))
-            })?;
+            let path =
+                project::canonical_plan_path(&scenario_dir.join(source)).map_err(|error| {
+                    let key = ["config", "programs", kind, "mounts", target];
+                    InvalidSetting::new(&key, format!("cannot mount {source}: {error}"))
+                })?;
             let sources = table.pointer_mut(&format!("/programs/{kind}/mounts"));
             if let Some(slot) = sources.and_then(|sources| sources.get_mut(target)) {
-                *slot = path.to_string_lossy().into();
+                *slot = path.into();
             }
         }
     }

@@ -7,6 +7,7 @@
 //! | `HASH.IDS/directories` | the owners and modes of directories, which each boot applies |
 //! | `HASH.IDS/files` | the owners of other files, until a tracer has applied them |
 //! | `sources/KEY` | the `HASH` of the image in an archive or with a name |
+//! | `sources/KEY.packed` | the index and the repro of an archive from `squall pack` |
 //!
 //! `IDS` names the mapping of user ids, on which the owners of the files depend. Directories stay
 //! the user's own, so that `rm -r` can remove the cache.
@@ -14,8 +15,9 @@
 use super::layers::{Limits, Tree};
 use super::manifest::{Manifest, parse_config};
 use super::source::{Source, hash, is_hash};
-use super::{Image, Location, about, export, root_of};
+use super::{Image, Location, about, export, invalid, pack, root_of};
 use crate::ipc;
+use crate::portability::Archive;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File, Permissions};
@@ -23,8 +25,11 @@ use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown, lchown};
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
-const CONFIG: &str = "config.json";
+/// The size limit of the repro in an archive, in bytes.
+const REPRO_MAX: u64 = 256 << 20;
+pub(super) const CONFIG: &str = "config.json";
 pub(super) const DIRECTORIES: &str = "directories";
 pub(super) const FILES: &str = "files";
 
@@ -49,6 +54,8 @@ pub(super) struct Cache {
     directory: PathBuf,
     ids: String,
     pub(super) limits: Limits,
+    /// The bytes and entries of the image that was last unpacked.
+    unpacked: Mutex<(u64, usize)>,
 }
 
 /// A directory that one process at a time may use. It is emptied before and after, so an
@@ -87,7 +94,12 @@ impl Cache {
         let created =
             DirBuilder::new().recursive(true).mode(0o700).create(directory.join("sources"));
         created.map_err(about(format_args!("cannot create {}", directory.display())))?;
-        Ok(Cache { directory: directory.canonicalize()?, ids, limits: Limits::DEFAULT })
+        Ok(Cache {
+            directory: directory.canonicalize()?,
+            ids,
+            limits: Limits::DEFAULT,
+            unpacked: Mutex::default(),
+        })
     }
 
     pub(super) fn load(&self, location: Location<'_>) -> io::Result<Image> {
@@ -96,10 +108,7 @@ impl Cache {
                 self.unpack(&Source::Directory(path.to_owned()), tag)
             }
             Location::Path { path, tag } => {
-                let file = path.metadata()?;
-                let times = [file.mtime(), file.mtime_nsec(), file.ctime(), file.ctime_nsec()];
-                let key = format!("{:?}", (file.dev(), file.ino(), file.len(), times, tag));
-                self.load_archive(&key, tag, &|_| Ok(path.to_owned()))
+                self.load_archive(&identify(path, tag)?, tag, &|_| Ok(path.to_owned()))
             }
             Location::Name(name) => {
                 let (tool, id) = export::identify(name)?;
@@ -134,10 +143,7 @@ impl Cache {
     }
 
     fn read(&self, hash: &str) -> io::Result<Image> {
-        let directory = self.directory_of(hash);
-        let path = directory.join(CONFIG);
-        let config = parse_config(&fs::read_to_string(&path).map_err(about(path.display()))?)?;
-        Ok(Image { digest: format!("sha256:{hash}"), config, directory })
+        read_image(&self.directory_of(hash))
     }
 
     fn unpack(&self, source: &Source, tag: Option<&str>) -> io::Result<Image> {
@@ -153,9 +159,12 @@ impl Cache {
                 DirBuilder::new().mode(0o700).create(path)?;
             }
             let mut tree = Tree::new(&contents, self.limits);
+            tree.keeps_times = pack::is_packed(&manifest.config);
             for (name, hash) in &manifest.layers {
                 tree.apply(source, name, hash)?;
             }
+            *self.unpacked.lock().expect("no thread panicked") =
+                (tree.byte_count, tree.entry_count);
             let [directories, files] = tree.write(&root_of(&staged))?;
             fs::remove_dir_all(contents)?;
             ipc::send(&mut File::create(staged.join(DIRECTORIES))?, &directories)?;
@@ -166,6 +175,59 @@ impl Cache {
         }
         self.read(&hash)
     }
+}
+
+/// Returns a text that changes whenever the file does.
+fn identify(path: &Path, tag: Option<&str>) -> io::Result<String> {
+    let file = path.metadata()?;
+    let times = [file.mtime(), file.mtime_nsec(), file.ctime(), file.ctime_nsec()];
+    Ok(format!("{:?}", (file.dev(), file.ino(), file.len(), times, tag)))
+}
+
+pub(crate) fn read_image(directory: &Path) -> io::Result<Image> {
+    let path = directory.join(CONFIG);
+    let text = fs::read_to_string(&path).map_err(about(path.display()))?;
+    let digest = format!("sha256:{}", hash(text.as_bytes()));
+    Ok(Image { digest, config: parse_config(&text)?, directory: directory.to_owned() })
+}
+
+/// See [`Archive::load`].
+pub(crate) fn load_packed(path: &Path, cache: &Path) -> io::Result<(Archive, String)> {
+    let mut cache = Cache::open(cache, crate::client::id_maps::describe())?;
+    let key = hash(identify(path, Some(&cache.ids))?.as_bytes());
+    let record = cache.directory.join(format!("sources/{key}.packed"));
+    let workspace = Workspace::lock(&record)?;
+    if let Ok(mut file) = File::open(&record)
+        && let Ok((index, repro)) = ipc::receive::<(Archive, String)>(&mut file)
+        && index.images.iter().map(|it| &it.1).chain([&index.host]).all(|it| it.exists())
+    {
+        return Ok((index, repro));
+    }
+    let source = Source::open(path, &workspace.path.join("expanded"), cache.limits)?;
+    let index = serde_json::from_str(&source.read_text(pack::INDEX)?);
+    let mut index: Archive = index.map_err(io::Error::from).map_err(about(pack::INDEX))?;
+    let repro = source.open_file(pack::REPRO)?;
+    if repro.limit() > REPRO_MAX {
+        return invalid(format!("{} is larger than {} MiB", pack::REPRO, REPRO_MAX >> 20));
+    }
+    let repro = io::read_to_string(repro).map_err(about(pack::REPRO))?;
+    for tag in index.images.iter_mut().map(|it| &mut it.1).chain([&mut index.host]) {
+        *tag = cache.unpack(&source, tag.to_str())?.directory;
+        // All images of an archive share the limits of one.
+        let (bytes, entries) =
+            std::mem::take(cache.unpacked.get_mut().expect("no thread panicked"));
+        cache.limits.bytes -= bytes;
+        cache.limits.entries -= entries;
+    }
+    // The tracer reads and mounts on these directories without resolving links.
+    for name in ["etc", "run", "var"] {
+        if root_of(&index.host).join(name).is_symlink() {
+            return invalid(format!("its /{name} is a symbolic link"));
+        }
+    }
+    let loaded = (index, repro);
+    ipc::send(&mut File::create(record)?, &loaded)?;
+    Ok(loaded)
 }
 
 /// Returns the directories of a cached image that do not belong to root with the mode 0755. A

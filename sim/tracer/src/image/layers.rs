@@ -72,13 +72,23 @@ pub(super) struct Tree<'a> {
     entries: BTreeMap<PathBuf, Entry>,
     limits: Limits,
     layer: usize,
-    entry_count: usize,
-    byte_count: u64,
+    pub(super) entry_count: usize,
+    pub(super) byte_count: u64,
+    /// Whether all files keep their modification times.
+    pub(super) keeps_times: bool,
 }
 
 impl Tree<'_> {
     pub(super) fn new(contents: &Path, limits: Limits) -> Tree<'_> {
-        Tree { contents, entries: BTreeMap::new(), limits, layer: 0, entry_count: 0, byte_count: 0 }
+        Tree {
+            contents,
+            entries: BTreeMap::new(),
+            limits,
+            layer: 0,
+            entry_count: 0,
+            byte_count: 0,
+            keeps_times: false,
+        }
     }
 
     /// Applies the layer in the file `name`, whose uncompressed contents must have `hash`.
@@ -245,8 +255,8 @@ impl Tree<'_> {
             }
         }
         for (path, entry) in &self.entries {
-            let is_kept =
-                UNCLAMPED_EXTENSIONS.iter().any(|it| path.extension() == Some(it.as_ref()));
+            let is_kept = self.keeps_times
+                || UNCLAMPED_EXTENSIONS.iter().any(|it| path.extension() == Some(it.as_ref()));
             let latest = if is_kept { STORABLE_SECONDS } else { LATEST_SECONDS };
             let time = Timespec { tv_sec: entry.modified.min(latest) as i64, tv_nsec: 0 };
             let times = Timestamps { last_access: time, last_modification: time };

@@ -14,6 +14,8 @@ mod layers;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod manifest;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub(crate) mod pack;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod source;
 #[cfg(all(test, target_os = "linux", target_arch = "x86_64"))]
 mod tests;
@@ -167,7 +169,10 @@ pub(crate) fn resolve_below(root: &Path, path: &Path) -> io::Result<PathBuf> {
 
 /// Returns the relative path without symbolic links and `..` that `path` leads to. Components that
 /// do not exist are kept. `read_link` returns the target of a link, and `None` for other paths.
-fn resolve(path: &Path, read_link: &dyn Fn(&Path) -> Option<PathBuf>) -> io::Result<PathBuf> {
+pub(crate) fn resolve(
+    path: &Path,
+    read_link: &dyn Fn(&Path) -> Option<PathBuf>,
+) -> io::Result<PathBuf> {
     let (mut resolved, mut remaining, mut links) = (PathBuf::new(), path.to_owned(), 0);
     'path: loop {
         let mut components = remaining.components();

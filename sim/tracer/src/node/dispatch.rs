@@ -72,14 +72,17 @@ impl Node {
         if is_logged {
             thread.pending_log_entry = Some(log::format_call(&thread.tracee, call));
         }
-        // Pass-through syscalls are trapped only for breakpoints, for the syscall log and in case a
+        if self.shared.records_files() {
+            self.record_syscall(tid, call);
+        }
+        // Pass-through syscalls are trapped only for breakpoints, to be recorded, and in case a
         // fault makes them fail. That must not change the run otherwise.
         let passes_through =
             || table::passes_through(call) && !self.intercepts_pass_through(call.number);
         if self.maps_code_with_points(call) && passes_through() {
             return self.map_code(tid, call);
         }
-        if (is_logged || self.shared.settings.can_exhaust)
+        if (is_logged || self.shared.records_files() || self.shared.settings.can_exhaust)
             && passes_through()
             && self.find_exhausting_fault(tid, call).is_none()
         {

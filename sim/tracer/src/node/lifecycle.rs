@@ -7,7 +7,7 @@ use super::process::{AddressSpace, Process, Suspension, Thread, Tid, read_status
 use super::scheduler::WaitKey;
 use super::timers::TimerKey;
 use super::tracebacks::Tracebacks;
-use crate::arch::{Call, ClockPage, Registers, TRAP_CPUID};
+use crate::arch::{Call, ClockPage, Registers, TRAP_CPUID, cpu_model};
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::JobId;
@@ -123,22 +123,33 @@ impl Node {
     /// `AT_RANDOM` and `cpuid`.
     fn prepare_program(&mut self, pid: Tid) -> Result<(), Failure> {
         let (shared, random) = (self.shared.clone(), self.random.bytes(16));
+        let mut executed = None;
         self.thread_mut(pid).tracee.run_before_first_instruction(|tracee, registers| {
             if !registers.is_64_bit() {
                 let reason = "only 64-bit programs are supported";
                 return Err(reason).during("execute a program").map_err(Failure::Fatal);
             }
-            if let Some(address) = auxiliary_value(tracee, registers, libc::AT_RANDOM)? {
+            let auxiliary = AuxiliaryVector::read(tracee, registers)?;
+            if let Some(address) = auxiliary.value(libc::AT_RANDOM) {
                 tracee.write_array(Ptr::new(address), &random)?;
             }
+            for (key, value) in cpu_model::AUXILIARY_VALUES {
+                if let Some(entry) = auxiliary.entry(key) {
+                    tracee.write(entry.at(1), &value)?;
+                }
+            }
+            if let Some(name) = auxiliary.value(libc::AT_EXECFN).filter(|_| shared.records_files())
+            {
+                executed = Some(tracee.read_string(Ptr::new(name))?);
+            }
             tracee.execute_raw(TRAP_CPUID)?;
-            let Some(vdso) = auxiliary_value(tracee, registers, libc::AT_SYSINFO_EHDR)? else {
+            let Some(vdso) = auxiliary.value(libc::AT_SYSINFO_EHDR) else {
                 return Ok(());
             };
             let clock = match map_clock_file(tracee) {
                 // After a `chroot`, the program cannot open the file that holds the virtual clock.
                 // Hide the vDSO, so that the program reads the time with syscalls.
-                Err(Failure::Errno(_)) => return hide_vdso(tracee, registers),
+                Err(Failure::Errno(_)) => return hide_vdso(tracee, &auxiliary),
                 other => other?,
             };
             for (address, code) in shared.vdso.patches(vdso, clock) {
@@ -146,6 +157,9 @@ impl Node {
             }
             Ok(())
         })?;
+        if let Some(name) = executed {
+            self.record_executable(pid, &name);
+        }
         self.set_breakpoints(pid, &(0..u64::MAX))?;
         let process = self.process_mut(pid);
         process.tracebacks = Tracebacks::default();
@@ -240,38 +254,39 @@ impl Node {
     }
 }
 
-/// Finds an entry of the auxiliary vector, which follows the arguments and the environment on a
-/// new program's stack.
-fn find_auxiliary(
-    tracee: &Tracee,
-    registers: &Registers,
-    key: u64,
-) -> Result<Option<Ptr<u64>>, Failure> {
-    let stack = Ptr::<u64>::new(registers.stack_pointer());
-    let mut index = tracee.read(stack)? as usize + 2;
-    while tracee.read(stack.at(index))? != 0 {
-        index += 1;
-    }
-    let mut entry = stack.at(index + 1);
-    loop {
-        match tracee.read(entry)? {
-            libc::AT_NULL => return Ok(None),
-            found if found == key => return Ok(Some(entry)),
-            _ => entry = entry.at(2),
+/// The keys and values that follow the arguments and the environment on a new program's stack.
+struct AuxiliaryVector {
+    start: Ptr<u64>,
+    entries: Vec<[u64; 2]>,
+}
+
+impl AuxiliaryVector {
+    fn read(tracee: &Tracee, registers: &Registers) -> Result<AuxiliaryVector, Failure> {
+        let stack = Ptr::<u64>::new(registers.stack_pointer());
+        let mut index = tracee.read(stack)? as usize + 2;
+        while tracee.read(stack.at(index))? != 0 {
+            index += 1;
+        }
+        let (start, mut entries) = (stack.at(index + 1), Vec::new());
+        loop {
+            match tracee.read(Ptr::<[u64; 2]>::new(start.raw()).at(entries.len()))? {
+                [libc::AT_NULL, _] => return Ok(AuxiliaryVector { start, entries }),
+                entry => entries.push(entry),
+            }
         }
     }
+
+    fn entry(&self, key: u64) -> Option<Ptr<u64>> {
+        Some(self.start.at(2 * self.entries.iter().position(|entry| entry[0] == key)?))
+    }
+
+    fn value(&self, key: u64) -> Option<u64> {
+        Some(self.entries.iter().find(|entry| entry[0] == key)?[1])
+    }
 }
 
-fn auxiliary_value(
-    tracee: &Tracee,
-    registers: &Registers,
-    key: u64,
-) -> Result<Option<u64>, Failure> {
-    find_auxiliary(tracee, registers, key)?.map(|entry| tracee.read(entry.at(1))).transpose()
-}
-
-fn hide_vdso(tracee: &Tracee, registers: &Registers) -> Result<(), Failure> {
-    let entry = find_auxiliary(tracee, registers, libc::AT_SYSINFO_EHDR)?;
+fn hide_vdso(tracee: &Tracee, auxiliary: &AuxiliaryVector) -> Result<(), Failure> {
+    let entry = auxiliary.entry(libc::AT_SYSINFO_EHDR);
     entry.map_or(Ok(()), |entry| tracee.write(entry, &libc::AT_IGNORE))
 }
 

@@ -29,6 +29,7 @@ mod signals;
 mod spin;
 mod timers;
 mod tracebacks;
+mod used_files;
 mod watch;
 mod yielding;
 
@@ -395,6 +396,9 @@ impl Node {
         let sandbox = self.start_sandbox(&self.volumes, false)?;
         self.clock_page = Some(ClockPage::new(sandbox.clock_file())?);
         self.sandbox = Some(sandbox);
+        if shared.records_files() {
+            self.record_boot();
+        }
         Ok(())
     }
 
@@ -402,7 +406,8 @@ impl Node {
         let Shared { host, settings, log, .. } = &*self.shared;
         let traps = |number| self.intercepts_pass_through(number);
         let has_points = code_points::has_points(&self.boot);
-        let filter = seccomp::filter(log.is_some(), settings.can_exhaust, has_points, &traps);
+        let traps_all = log.is_some() || self.shared.records_files();
+        let filter = seccomp::filter(traps_all, settings.can_exhaust, has_points, &traps);
         Sandbox::start(host, volumes, &self.boot, &filter, is_copy)
     }
 

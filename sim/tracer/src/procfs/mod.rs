@@ -23,6 +23,9 @@ use std::io::Read;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 
+/// The kernel that nodes see in `uname` and `/proc`.
+pub(crate) const KERNEL_RELEASE: &str = "6.1.0";
+pub(crate) const KERNEL_VERSION: &str = "#1 SMP";
 /// Nanoseconds per clock tick (`USER_HZ` is 100).
 const TICK: u64 = 10_000_000;
 /// The beginning of the name of a memfd that stands in for a file of `/proc`. The path follows.

@@ -4,8 +4,6 @@
 const FLAGS: [&str; 8] =
     ["ro", "rw", "nosuid", "nodev", "noexec", "noatime", "nodiratime", "relatime"];
 
-const PRIVATE: [&str; 5] = ["/tmp/", "/var/", "/run/", "/srv/", "/dev/shm/"];
-
 fn flags(options: &str) -> String {
     options.split(',').filter(|option| FLAGS.contains(option)).collect::<Vec<_>>().join(",")
 }
@@ -15,19 +13,20 @@ fn source<'a>(real: &str, kind: &'a str) -> &'a str {
 }
 
 /// Splits a mount table into rows of fields. `point` and `options` are the column indices of the
-/// mount point and the flags. Bind mounts of the host files that a node's commands need are
-/// omitted, since they vary with the host.
-fn split_lines(real: &str, point: usize, options: usize) -> Vec<Vec<&str>> {
-    let is_import = |row: &Vec<&str>| {
-        let is_private = |it: &&str| PRIVATE.iter().any(|directory| it.starts_with(directory));
-        row.get(point).is_some_and(is_private)
+/// mount point and the flags. The read-only mounts of host files and of the kernel's entries in
+/// `/proc` are omitted, since they vary with the host.
+fn split_lines(real: &str, has_image: bool, point: usize, options: usize) -> Vec<Vec<&str>> {
+    let is_from_host =
+        |path: &&str| path.starts_with("/proc/") || !has_image && !["/", "/dev"].contains(path);
+    let varies = |row: &Vec<&str>| {
+        row.get(point).is_some_and(is_from_host)
             && row.get(options).is_some_and(|it| it.starts_with("ro"))
     };
-    real.lines().map(|line| line.split(' ').collect()).filter(|row| !is_import(row)).collect()
+    real.lines().map(|line| line.split(' ').collect()).filter(|row| !varies(row)).collect()
 }
 
-pub(super) fn rewrite_mountinfo(real: &str) -> Option<String> {
-    let rows = split_lines(real, 4, 5);
+pub(super) fn rewrite_mountinfo(real: &str, has_image: bool) -> Option<String> {
+    let rows = split_lines(real, has_image, 4, 5);
     // A mount id or device number is replaced with the 1-based index of the first row that contains
     // it.
     let number = |column: usize, value: &str| {
@@ -48,12 +47,12 @@ pub(super) fn rewrite_mountinfo(real: &str) -> Option<String> {
     Some(text)
 }
 
-pub(super) fn rewrite_mounts(real: &str) -> Option<String> {
+pub(super) fn rewrite_mounts(real: &str, has_image: bool) -> Option<String> {
     let rewrite = |row: Vec<&str>| {
         let [origin, point, kind, options, ..] = row[..] else { return None };
         Some(format!("{} {point} {kind} {} 0 0\n", source(origin, kind), flags(options)))
     };
-    split_lines(real, 1, 3).into_iter().map(rewrite).collect()
+    split_lines(real, has_image, 1, 3).into_iter().map(rewrite).collect()
 }
 
 #[cfg(test)]
@@ -65,7 +64,7 @@ mod tests {
         let real = "412 77 0:53 / / ro,nosuid - tmpfs tmpfs rw,size=16k,uid=1000\n\
                     530 412 254:0 /usr /usr ro,nodev master:1 - ext4 /dev/vda rw,discard\n";
         assert_eq!(
-            rewrite_mountinfo(real).unwrap(),
+            rewrite_mountinfo(real, true).unwrap(),
             "1 0 0:1 / / ro,nosuid - tmpfs tmpfs rw\n\
              2 1 0:2 /usr /usr ro,nodev - ext4 /dev/sda1 rw\n"
         );

@@ -54,8 +54,12 @@ pub(super) fn contents(name: &str) -> Contents {
         "wchan" => Contents::Generated("0".into()),
         "maps" | "smaps" => Contents::Rewritten(maps::rewrite),
         "smaps_rollup" => Contents::Rewritten(maps::rewrite_rollup),
-        "mountinfo" => Contents::Rewritten(|_, real| mounts::rewrite_mountinfo(real)),
-        "mounts" => Contents::Rewritten(|_, real| mounts::rewrite_mounts(real)),
+        "mountinfo" => Contents::Rewritten(|node, real| {
+            mounts::rewrite_mountinfo(real, node.boot.container.is_some())
+        }),
+        "mounts" => Contents::Rewritten(|node, real| {
+            mounts::rewrite_mounts(real, node.boot.container.is_some())
+        }),
         "stat" => Contents::Rewritten(stat),
         "statm" => Contents::Rewritten(|_, real| statm(real)),
         "status" => Contents::Rewritten(status),

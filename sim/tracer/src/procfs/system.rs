@@ -1,13 +1,13 @@
 //! The files of `/proc` that describe the whole machine.
 
 use super::process::{cpu_ticks, state};
-use super::{Contents, TICK};
+use super::{Contents, KERNEL_RELEASE, KERNEL_VERSION, TICK};
 use crate::cpus::CpuSet;
 use crate::node::Node;
 
 /// The files of `/proc` that are passed through unchanged, because they describe only the kernel's
 /// build or the node's own namespaces.
-const REAL: [&str; 15] = [
+const REAL: [&str; 13] = [
     "filesystems",
     "sys/kernel/cap_last_cap",
     "sys/kernel/domainname",
@@ -16,13 +16,11 @@ const REAL: [&str; 15] = [
     "sys/kernel/msgmnb",
     "sys/kernel/msgmni",
     "sys/kernel/ngroups_max",
-    "sys/kernel/osrelease",
     "sys/kernel/ostype",
     "sys/kernel/sem",
     "sys/kernel/shmall",
     "sys/kernel/shmmax",
     "sys/kernel/shmmni",
-    "version",
 ];
 
 /// The files of `/proc` whose contents are one constant line.
@@ -46,6 +44,7 @@ const CONSTANTS: &[(&str, &str)] = &[
     ("sys/kernel/core_pattern", "core"),
     ("sys/kernel/core_uses_pid", "0"),
     ("sys/kernel/numa_balancing", "0"),
+    ("sys/kernel/osrelease", KERNEL_RELEASE),
     ("sys/kernel/overflowgid", "65534"),
     ("sys/kernel/overflowuid", "65534"),
     ("sys/kernel/panic", "0"),
@@ -159,6 +158,7 @@ pub(super) fn contents(node: &mut Node, name: &str) -> Contents {
         "sys/kernel/random/boot_id" => uuid(node.boot_id),
         "sys/kernel/random/uuid" => uuid([node.random.next(), node.random.next()]),
         "uptime" => uptime(node),
+        "version" => format!("Linux version {KERNEL_RELEASE} (squall) (gcc) {KERNEL_VERSION}\n"),
         "vmstat" => vmstat(node.boot.limits.memory),
         _ if REAL.contains(&name) || name.starts_with("sys/fs/mqueue/") => return Contents::Real,
         _ => return Contents::Hidden,

@@ -21,7 +21,7 @@ use std::os::unix::process::CommandExt;
 pub(super) const FAILED: i32 = 127;
 
 /// The environment variables of a node without an image, besides [`ENVIRONMENT`].
-const HOST_ENVIRONMENT: [(&str, &str); 2] = [("HOME", "/srv"), ("LANG", "C.UTF-8")];
+const HOST_ENVIRONMENT: [(&str, &str); 3] = [("HOME", "/srv"), ("LANG", "C.UTF-8"), ("TZ", "UTC")];
 
 const ENVIRONMENT: [(&str, &str); 3] = [
     ("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
@@ -49,6 +49,16 @@ const LIMITS: [(Resource, u64); 13] = [
     (Resource::Sigpending, 16_384),
     (Resource::Stack, 8 << 20),
 ];
+
+/// Lists the hard limits of the host that are below those of a command.
+pub(crate) fn describe_lowered_limits() -> String {
+    let describe = |(resource, wanted): (Resource, u64)| {
+        let most = process::getrlimit(resource).maximum.filter(|most| *most < wanted)?;
+        Some(format!("{resource:?}={most}").to_lowercase())
+    };
+    let lowered: Vec<String> = LIMITS.into_iter().filter_map(describe).collect();
+    if lowered.is_empty() { "the defaults".to_string() } else { lowered.join(" ") }
+}
 
 /// Sends a command and its standard streams to the child of init that is waiting in
 /// [`Launcher::run`].

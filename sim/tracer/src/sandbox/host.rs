@@ -8,20 +8,22 @@ use super::user::IdMapping;
 use super::{CLOCK_PATH, mounts, sys, sysfs};
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
+use crate::image::cache;
 use crate::ipc::{self, Reply, Response, Settings};
 use crate::net::RESERVED_NAME_SERVER;
+use crate::portability::{Archive, HostFiles};
 use rustix::mount::{MountPropagationFlags, mount_change};
 use rustix::process::{self, Resource, Rlimit, Signal};
 use std::cell::{Cell, RefCell};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::Ipv4Addr;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 /// The top-level directories that a node does not share with the host.
-const PRIVATE: [&str; 7] = ["dev", "proc", "run", "srv", "sys", "tmp", "var"];
+pub(super) const PRIVATE: [&str; 7] = ["dev", "proc", "run", "srv", "sys", "tmp", "var"];
 
 /// Candidate mount points for the tracer's own tmpfs. The tracer uses the first that exists. Traced
 /// programs do not need the host files that the mount hides.
@@ -37,6 +39,16 @@ const DEVICE_LINKS: [(&str, &str); 5] = [
     ("stdout", "/proc/self/fd/1"),
 ];
 
+/// The files in `/etc` that select the time zone UTC. The first is in the format of RFC 8536.
+const TIME_ZONE_FILES: [(&str, &str); 2] = [
+    (
+        "localtime",
+        "TZif\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\
+         \0\0\0\x01\0\0\0\x04\0\0\0\0\0\0UTC\0",
+    ),
+    ("timezone", "UTC\n"),
+];
+
 /// The file systems and host information that all nodes of a run share.
 pub(crate) struct Host {
     base: PathBuf,
@@ -46,6 +58,10 @@ pub(crate) struct Host {
     /// The names and contents of the files in `/etc` that describe the simulated network.
     pub(super) network_files: [(&'static str, String); 3],
     pub(super) id_mapping: IdMapping,
+    pub(crate) archive: Option<Archive>,
+    pub(super) project_mounts: Vec<(PathBuf, PathBuf)>,
+    /// The devices of the host's root and of the project. Nodes see their times even on a tmpfs.
+    pub(crate) source_devices: Vec<u64>,
     pub(super) var: Skeleton,
     pub(super) run: Skeleton,
     pub(super) snapshot: Snapshot,
@@ -87,7 +103,19 @@ impl Host {
         // The node's network stack answers the queries to this address.
         let server =
             if settings.has_name_faults { RESERVED_NAME_SERVER } else { Ipv4Addr::LOCALHOST };
-        let host = Host {
+        let HostFiles { archive, project_mounts, .. } = settings.host_files.clone();
+        let id_mapping = archive.as_ref().map_or(id_mapping, |it| id_mapping.as_user(it.user));
+        let (keeps_owners, mut directories) = (id_mapping == IdMapping::Full, Vec::new());
+        if let Some(archive) = &archive {
+            directories = cache::read_directories(&archive.host).during("read the archive")?;
+            if keeps_owners {
+                cache::apply_owners(&archive.host)
+                    .during("give the archive's files their owners")?;
+            }
+        }
+        let snapshot = Snapshot::new(archive.as_ref());
+        let scan = |top: &str| Skeleton::scan(top.as_ref(), &snapshot, &directories, keeps_owners);
+        let mut host = Host {
             base: base.to_owned(),
             scratch: base.join("scratch"),
             directories: Cell::new(0),
@@ -98,16 +126,20 @@ impl Host {
                 ("resolv.conf", format!("nameserver {server}\n")),
             ],
             id_mapping,
-            var: Skeleton::scan(Path::new("/var"), id_mapping == IdMapping::Full),
-            run: Skeleton::scan(Path::new("/run"), id_mapping == IdMapping::Full),
-            snapshot: Snapshot::default(),
+            var: scan("/var"),
+            run: scan("/run"),
+            snapshot,
+            archive,
+            project_mounts,
+            source_devices: Vec::new(),
             shared_mounts: RefCell::default(),
         };
         let root = host.root();
         create_directory(&host.scratch)?;
         create_directory(&root)?;
         mounts::tmpfs(&root, 16 << 20)?;
-        mirror(Path::new("/"), &root, &PRIVATE)?;
+        mirror(&host.locate("/"), &root, &PRIVATE)?;
+        host.mount_project()?;
         for name in PRIVATE {
             create_directory(&root.join(name))?;
         }
@@ -116,6 +148,40 @@ impl Host {
         mounts::restrict(&root)?;
         mount_dev(&root)?;
         Ok(host)
+    }
+
+    fn mount_project(&mut self) -> Result<(), Error> {
+        self.source_devices.extend(self.locate("/").metadata().map(|it| it.dev()));
+        for (place, directory) in &self.project_mounts {
+            let source = self.locate(directory);
+            let Ok(metadata) = source.metadata() else { continue };
+            self.source_devices.push(metadata.dev());
+            let target = self.root().join(place.file_name().unwrap_or_default());
+            create_directory(&target)?;
+            // A node with a `user` could not enter a private directory, as from `mktemp -d`.
+            if metadata.mode() & 0o005 == 0o005 {
+                mounts::bind(&source, &target)?;
+            } else {
+                mirror(&source, &target, &[])?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the tracer's path of a host file, which may come from an archive.
+    pub(super) fn locate(&self, path: impl AsRef<Path>) -> PathBuf {
+        let path = path.as_ref();
+        self.archive.as_ref().map_or_else(|| path.to_owned(), |archive| archive.locate(path))
+    }
+
+    /// Returns the value for [`Archive::user`].
+    pub(crate) fn user(&self) -> Option<(u32, u32)> {
+        match self.id_mapping {
+            IdMapping::Full => None,
+            IdMapping::Single { uid, gid } | IdMapping::Subordinate { uid, gid } => {
+                Some((uid, gid))
+            }
+        }
     }
 
     /// A directory on a tmpfs that only the tracer sees.
@@ -143,15 +209,17 @@ impl Host {
 
     fn replace_etc_files(&self) -> Result<(), Error> {
         let mut files: Vec<_> = self.network_files.iter().map(|it| (it.0, it.1.as_str())).collect();
-        let sources = self.has_name_faults.then(name_service_sources);
+        let sources = self.has_name_faults.then(|| name_service_sources(self));
         files.extend(sources.as_deref().map(|text| ("nsswitch.conf", text)));
         let etc = self.root().join("etc");
+        fs::create_dir_all(&etc).during("create /etc")?;
+        files.extend(TIME_ZONE_FILES.iter().filter(|it| etc.join(it.0).symlink_metadata().is_ok()));
         if files.iter().any(|(name, _)| etc.join(name).symlink_metadata().is_err()) {
             // A bind mount needs an existing file as its target, and the host lacks one of `files`.
             // Mirror `/etc` on a tmpfs, where that file can be created without changing the host.
             mounts::tmpfs(&etc, 16 << 20)?;
             let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
-            mirror(Path::new("/etc"), &etc, &names)?;
+            mirror(&self.locate("/etc"), &etc, &names)?;
             return files.iter().try_for_each(|(name, text)| write(&etc.join(name), text));
         }
         for (name, text) in files {
@@ -163,8 +231,8 @@ impl Host {
 }
 
 /// Returns the host's `nsswitch.conf`, changed so that host names come from `/etc/hosts` and DNS.
-fn name_service_sources() -> String {
-    let original = fs::read_to_string("/etc/nsswitch.conf").unwrap_or_default();
+fn name_service_sources(host: &Host) -> String {
+    let original = fs::read_to_string(host.locate("/etc/nsswitch.conf")).unwrap_or_default();
     let others = original.lines().filter(|line| !line.trim_start().starts_with("hosts:"));
     others.chain(["hosts: files dns", ""]).collect::<Vec<_>>().join("\n")
 }

@@ -191,7 +191,7 @@ impl Selection<'_> {
             Some(HostFile::Symlink { target }) => Import::Symlink { target },
             Some(HostFile::Regular { mode, size }) if size <= file_limit => {
                 let Some(contents) = self.host.contents(path, size) else { return };
-                Import::Copy { mode: mode & 0o777, contents }
+                Import::Copy { mode: mode & 0o1777, contents }
             }
             Some(HostFile::Regular { .. }) => Import::Bind { is_directory: false },
             Some(HostFile::Special) | None => return,
@@ -207,7 +207,9 @@ impl Selection<'_> {
             self.references.contains(directory) && children.len() <= MAX_REFERENCED_WIDTH;
         let leads_to_reference = children.len() <= MAX_WIDTH
             && self.references.iter().any(|path| path != directory && path.starts_with(directory));
-        if !is_copied_reference && !leads_to_reference && !is_small_tree(directory, self.host) {
+        if self.host.mounted.iter().any(|it| it == directory)
+            || !is_copied_reference && !leads_to_reference && !is_small_tree(directory, self.host)
+        {
             return Import::Bind { is_directory: true };
         }
         for child in children.iter() {

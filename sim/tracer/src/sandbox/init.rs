@@ -163,7 +163,7 @@ impl Init<'_> {
             let target = root.join(source.components().skip(1).collect::<PathBuf>());
             // The bind mount fails if the file has been removed on the host, or if the node has
             // moved the mount point.
-            if mounts::bind(source, &target).is_ok() {
+            if mounts::bind(&self.host.locate(source), &target).is_ok() {
                 mounts::restrict(&target)?;
             }
         }

@@ -20,7 +20,7 @@ mod tree;
 mod user;
 mod volumes;
 
-pub(crate) use command::send_descriptors;
+pub(crate) use command::{describe_lowered_limits, send_descriptors};
 pub(crate) use host::{Host, enter};
 pub(crate) use node::Sandbox;
 pub(crate) use user::find_ids_in_image;
@@ -28,6 +28,15 @@ pub(crate) use volumes::Volumes;
 
 /// The path at which a node sees [`Sandbox::clock_file`].
 pub(crate) const CLOCK_PATH: &str = "/dev/.clock";
+/// The files of the host in whose place a node without an image sees others.
+pub(crate) const REPLACED_FILES: [&str; 6] = [
+    "etc/hostname",
+    "etc/hosts",
+    "etc/localtime",
+    "etc/machine-id",
+    "etc/resolv.conf",
+    "etc/timezone",
+];
 /// The default directory and file for Antithesis SDK output.
 const SDK_DIRECTORY: &str = "/run/.sdk";
 pub(crate) const SDK_FILE: &str = "/run/.sdk/sdk.jsonl";

@@ -68,7 +68,7 @@ impl Sandbox {
         filter: &BpfProgram,
         is_copy: bool,
     ) -> Result<Sandbox, Error> {
-        let launcher = Launcher { user: User::find(host.id_mapping, boot)?, filter, boot };
+        let launcher = Launcher { user: User::find(host, boot)?, filter, boot };
         let cpus = CpuSet::all(&boot.limits);
         let init = Init { host, volumes, boot, cpus, is_copy, launcher };
         let clock = create_clock_file(&volumes.directory.join("clock")).during("create a clock")?;

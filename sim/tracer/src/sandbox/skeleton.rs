@@ -1,8 +1,10 @@
 //! Copies the directories and symlinks of the host's `/var` and `/run`, but not their files, into a
 //! node.
 
+use super::snapshot::Snapshot;
 use super::tree::{Tree, sorted_entries};
 use super::user::Owner;
+use crate::image::cache::Ownership;
 use std::collections::VecDeque;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -40,12 +42,18 @@ pub(super) struct Skeleton(Vec<Entry>);
 
 impl Skeleton {
     /// Scans the host's directories and symlinks below a top-level directory such as `/var`.
-    /// Without `keeps_owners`, all belong to the tracer's user.
-    pub(super) fn scan(top: &Path, keeps_owners: bool) -> Skeleton {
+    /// Without `keeps_owners`, all belong to the tracer's user. `listed` has the owners and modes
+    /// of an archive's directories.
+    pub(super) fn scan(
+        top: &Path,
+        host: &Snapshot,
+        listed: &[Ownership],
+        keeps_owners: bool,
+    ) -> Skeleton {
         let mut entries = Vec::new();
         let mut queue = VecDeque::from([(top.to_owned(), 0)]);
         while let Some((directory, depth)) = queue.pop_front() {
-            let mut children = sorted_entries(&directory);
+            let mut children = sorted_entries(&host.locate(&directory));
             children.retain(|(_, kind)| kind.is_dir() || kind.is_symlink());
             if depth >= 2 && children.len() > MAX_WIDTH {
                 continue;
@@ -55,13 +63,21 @@ impl Skeleton {
                     return Skeleton(entries);
                 }
                 let path = directory.join(name);
-                let Ok(metadata) = path.symlink_metadata() else { continue };
-                let owner = Owner { uid: metadata.uid(), gid: metadata.gid() };
+                let Ok(metadata) = host.locate(&path).symlink_metadata() else { continue };
+                let relative: PathBuf = path.components().skip(1).collect();
+                let (mode, uid, gid) = match listed.iter().find(|it| it.path() == relative) {
+                    Some(it) => (it.mode, it.uid, it.gid),
+                    None => (metadata.mode() & 0o7777, metadata.uid(), metadata.gid()),
+                };
                 entries.push(Entry {
-                    path: path.components().skip(1).collect(),
-                    mode: metadata.mode() & 0o7777,
-                    owner: if keeps_owners { owner } else { Owner::default() },
-                    link: if kind.is_symlink() { fs::read_link(&path).ok() } else { None },
+                    path: relative,
+                    mode,
+                    owner: if keeps_owners { Owner { uid, gid } } else { Owner::default() },
+                    link: if kind.is_symlink() {
+                        fs::read_link(host.locate(&path)).ok()
+                    } else {
+                        None
+                    },
                 });
                 if kind.is_dir() && !VOLATILE.iter().any(|volatile| path == Path::new(volatile)) {
                     queue.push_back((path, depth + 1));
@@ -69,6 +85,10 @@ impl Skeleton {
             }
         }
         Skeleton(entries)
+    }
+
+    pub(super) fn contains(&self, path: &Path) -> bool {
+        self.0.iter().any(|entry| entry.path == path)
     }
 
     /// Creates the scanned directories and symlinks in `tree`. The top-level directory, such as

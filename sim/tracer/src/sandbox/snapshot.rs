@@ -2,6 +2,8 @@
 //! All nodes and boots thus get the same files, even if the host's files change meanwhile.
 
 use super::tree::sorted_entries;
+use crate::image::root_of;
+use crate::portability::Archive;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -31,6 +33,10 @@ type Cache<T> = RefCell<BTreeMap<PathBuf, T>>;
 
 #[derive(Default)]
 pub(super) struct Snapshot {
+    /// The root directory of the archive that replaces the host's files.
+    root: Option<PathBuf>,
+    /// See [`Archive::mounted`].
+    pub(super) mounted: Vec<PathBuf>,
     files: Cache<Option<HostFile>>,
     children: Cache<Rc<[PathBuf]>>,
     contents: Cache<Option<Rc<[u8]>>>,
@@ -41,8 +47,20 @@ fn cached<T: Clone>(cache: &Cache<T>, path: &Path, read: impl FnOnce() -> T) -> 
 }
 
 impl Snapshot {
+    pub(super) fn new(archive: Option<&Archive>) -> Snapshot {
+        let mounted = archive.map(|it| it.mounted.clone()).unwrap_or_default();
+        Snapshot { root: archive.map(|it| root_of(&it.host)), mounted, ..Snapshot::default() }
+    }
+
+    /// Returns the tracer's path for an absolute path whose parent has no symbolic links.
+    pub(super) fn locate(&self, path: &Path) -> PathBuf {
+        let Some(root) = &self.root else { return path.to_owned() };
+        root.iter().chain(path.iter().skip(1)).collect()
+    }
+
     pub(super) fn file(&self, path: &Path) -> Option<HostFile> {
         cached(&self.files, path, || {
+            let path = self.locate(path);
             let metadata = path.symlink_metadata().ok()?;
             Some(if metadata.is_dir() {
                 HostFile::Directory { mode: metadata.mode() }
@@ -59,7 +77,10 @@ impl Snapshot {
     /// Returns the paths of a directory's entries, sorted by name.
     pub(super) fn children(&self, directory: &Path) -> Rc<[PathBuf]> {
         cached(&self.children, directory, || {
-            sorted_entries(directory).into_iter().map(|(name, _)| directory.join(name)).collect()
+            sorted_entries(&self.locate(directory))
+                .into_iter()
+                .map(|(name, _)| directory.join(name))
+                .collect()
         })
     }
 
@@ -68,7 +89,8 @@ impl Snapshot {
         cached(&self.contents, path, || {
             // Without `O_NONBLOCK`, `open` would block if a FIFO has just replaced the file.
             let flags = libc::O_NONBLOCK | libc::O_NOFOLLOW;
-            let file = File::options().read(true).custom_flags(flags).open(path).ok()?;
+            let file =
+                File::options().read(true).custom_flags(flags).open(self.locate(path)).ok()?;
             let mut bytes = Vec::new();
             file.take(size).read_to_end(&mut bytes).ok()?;
             Some(bytes.into())

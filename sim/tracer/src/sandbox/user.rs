@@ -1,6 +1,6 @@
 //! The user who runs a node's commands.
 
-use super::{mounts, sys};
+use super::{Host, mounts, sys};
 use crate::error::{During, Error};
 use crate::image::{resolve_below, root_of};
 use crate::ipc::Boot;
@@ -56,6 +56,16 @@ impl IdMapping {
             _ => IdMapping::Single { uid, gid },
         }
     }
+
+    /// Returns the mapping under which nodes have the ids of the user who has packed an archive.
+    pub(super) fn as_user(self, user: Option<(u32, u32)>) -> IdMapping {
+        let (uid, gid) = user.unwrap_or_default();
+        match self {
+            IdMapping::Full if user.is_none() => self,
+            IdMapping::Single { .. } => IdMapping::Single { uid, gid },
+            _ => IdMapping::Subordinate { uid, gid },
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,8 +84,8 @@ pub(super) struct User {
 impl User {
     /// Looks up a user name or a numeric uid in the node's `/etc/passwd`. NSS is not used, because
     /// a node cannot reach the host's name services.
-    pub(super) fn find(id_mapping: IdMapping, boot: &Boot) -> Result<User, Error> {
-        let id_mapping = match id_mapping {
+    pub(super) fn find(host: &Host, boot: &Boot) -> Result<User, Error> {
+        let id_mapping = match host.id_mapping {
             IdMapping::Subordinate { .. } if boot.container.is_some() => IdMapping::Full,
             IdMapping::Subordinate { uid, gid } => IdMapping::Single { uid, gid },
             other => other,
@@ -90,7 +100,7 @@ impl User {
             };
             return Ok(User { name: None, home: None, uid, gid, groups: vec![gid], id_mapping });
         };
-        let [passwd, group] = ACCOUNT_FILES.map(|path| read_lossily(path.as_ref()));
+        let [passwd, group] = ACCOUNT_FILES.map(|path| read_lossily(&host.locate(path)));
         let user = User::parse(id_mapping, wanted, &passwd, &group);
         Ok(User { home: None, ..user.ok_or_else(|| Error::UnknownUser(wanted.clone()))? })
     }

@@ -1,15 +1,16 @@
 //! The writable file systems of a node, which persist across its boots.
 
-use super::host::{Host, create_directory};
+use super::host::{Host, PRIVATE, create_directory};
 use super::imports::{self, Import, Imports};
 use super::layers::Layers;
 use super::overlay::Overlay;
 use super::tree::{Tree, sorted_entries};
 use super::user::{Owner, User};
-use super::{SDK_DIRECTORY, SDK_FILE, mounts};
+use super::{REPLACED_FILES, SDK_DIRECTORY, SDK_FILE, mounts};
 use crate::error::{During, Error};
 use crate::image::resolve_below;
 use crate::ipc::{Boot, Container};
+use crate::portability::{Extent, UsedFile};
 use rustix::fs::{Mode, OFlags};
 use rustix::mount::{UnmountFlags, unmount};
 use std::cell::Cell;
@@ -212,7 +213,7 @@ impl Volumes {
 
     /// Resets the disk to the contents that it has at a first boot.
     pub(crate) fn reset_disk(&mut self, host: &Host, boot: &Boot) -> Result<(), Error> {
-        let owner = User::find(host.id_mapping, boot)?.owner();
+        let owner = User::find(host, boot)?.owner();
         self.with_free_space(|volumes| {
             volumes.disk.tree.clear().during("create the disk")?;
             if boot.container.is_none() {
@@ -228,7 +229,7 @@ impl Volumes {
 
     /// Resets `/run` and `/dev/shm` to their initial contents.
     pub(crate) fn reset_memory(&mut self, host: &Host, boot: &Boot) -> Result<(), Error> {
-        let owner = User::find(host.id_mapping, boot)?.owner();
+        let owner = User::find(host, boot)?.owner();
         create_memory_layout(&self.memory.tree, owner).during("create /run")?;
         if boot.container.is_none() {
             host.run.create_in(&self.memory.tree).during("create /run")?;
@@ -269,6 +270,59 @@ impl Volumes {
         binds.map(|(path, _)| path.as_path())
     }
 
+    /// Returns the imported directories that are mounted and not copied.
+    pub(crate) fn mounted_imports(&self) -> impl Iterator<Item = UsedFile> {
+        let mounted = self.imports.iter().filter(|it| *it.1 == Import::Bind { is_directory: true });
+        mounted.map(|(path, _)| UsedFile {
+            origin: None,
+            path: path.into(),
+            extent: Extent::MountPoint,
+        })
+    }
+
+    /// Returns the file from which the node has got the one at `path`, which is relative to its
+    /// root. Host files that the node cannot see are never returned.
+    pub(crate) fn find_source(
+        &self,
+        host: &Host,
+        boot: &Boot,
+        path: &Path,
+        mut extent: Extent,
+    ) -> Option<UsedFile> {
+        if let Some((overlay, container)) = self.overlay.as_ref().zip(boot.container.as_ref()) {
+            let mounts = overlay.attached.iter().zip(&container.mounts);
+            let enclosing = mounts.filter(|(it, _)| path.starts_with(&it.target));
+            let (origin, path) = match enclosing.max_by_key(|(it, _)| &it.target) {
+                Some((it, mount)) => (
+                    &mount.origin,
+                    Path::new(&mount.path).join(path.strip_prefix(&it.target).ok()?),
+                ),
+                None => (&container.image, path.to_owned()),
+            };
+            return Some(UsedFile { origin: Some(origin.clone()), path: path.into(), extent });
+        }
+        let mut source = Path::new("/").join(path);
+        let is_mounted = |path: &Path| matches!(self.imports.get(path), Some(Import::Bind { .. }));
+        if !self.imports.contains_key(&source) {
+            // Only copies can be renamed, so no other tree is needed.
+            extent = extent.min(Extent::Contents);
+            if let Some((_, project)) =
+                host.project_mounts.iter().find(|it| source.starts_with(&it.0))
+            {
+                source = project.iter().chain(path.iter().skip(1)).collect();
+            } else if REPLACED_FILES.iter().any(|it| path == Path::new(it)) {
+                extent = Extent::Name;
+            } else if PRIVATE.iter().any(|it| path.starts_with(it))
+                && !source.ancestors().any(is_mounted)
+                && !host.var.contains(path)
+                && !host.run.contains(path)
+            {
+                return None;
+            }
+        }
+        Some(UsedFile { origin: None, path: source.into(), extent })
+    }
+
     fn with_free_space<T>(
         &mut self,
         change: impl FnOnce(&mut Volumes) -> Result<T, Error>,
@@ -283,7 +337,7 @@ impl Volumes {
     }
 
     fn install(&mut self, host: &Host, boot: &Boot) -> Result<BootChanges, Error> {
-        let owner = User::find(host.id_mapping, boot)?.owner();
+        let owner = User::find(host, boot)?.owner();
         if let Some(container) = &boot.container {
             return self.install_image(host, boot, container, owner);
         }

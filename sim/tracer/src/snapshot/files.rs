@@ -156,13 +156,6 @@ impl Files {
         let is_same_file = self.keys.get(original.key()) == Some(FileKey::of(&fs::fstat(&copy)?));
         refuse_if(!is_same_file, "an open file has been replaced")?;
         if let Ok(offset @ 1..) = fs::tell(&original.fd) {
-            // The entries of a copied directory have other offsets.
-            let is_listing =
-                original.file_type() == FileType::Directory && offset < i32::MAX as u64;
-            refuse_if(
-                is_listing && self.keys.is_on_volume(original.key()),
-                "a directory is being read",
-            )?;
             fs::seek(&copy, SeekFrom::Start(offset))?;
         }
         Ok(copy)

@@ -3,6 +3,7 @@
 
 use super::{Action, Context, Handled, fail, io, ok};
 use crate::node::Tid;
+use crate::procfs::{KERNEL_RELEASE, KERNEL_VERSION};
 use crate::ptrace::{Address, Buffers, Ptr};
 use rustix::io::Errno;
 
@@ -23,6 +24,15 @@ pub(super) fn sysinfo(cx: &mut Context<'_>, into: Ptr<[u64; 14]>) -> Handled {
     let (threads, unit) = (cx.node.threads.len() as u64, 1);
     cx.tracee
         .write(into, &[uptime, 0, 0, 0, memory, memory / 4 * 3, 0, 0, 0, 0, threads, 0, 0, unit])?;
+    ok(0)
+}
+
+/// Handles `uname`. The kernel provides the node's host name.
+pub(super) fn uname(cx: &mut Context<'_>, into: Address) -> Handled {
+    const FIELD: usize = 65;
+    cx.execute_original()?;
+    let fields = format!("{KERNEL_RELEASE:\0<FIELD$}{KERNEL_VERSION:\0<FIELD$}");
+    cx.tracee.write_array(into.at(2 * FIELD), fields.as_bytes())?;
     ok(0)
 }
 

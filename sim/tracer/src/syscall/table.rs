@@ -195,7 +195,7 @@ table! {
     60 exit: observe(process::exit),
     61 wait4: emulate(process::wait4),
     62 kill: observe(signal::kill),
-    63 uname: pass("x"),
+    63 uname: observe(system::uname),
     64 semget: pass("iix"),
     65 semop: emulate(sysv::semop),
     66 semctl: observe(sysv::semctl),
@@ -537,6 +537,20 @@ pub(crate) fn name(number: i64) -> String {
 
 pub(super) fn formats(number: i64) -> Vec<Format> {
     row(number).map_or_else(Vec::new, |row| (row.formats)())
+}
+
+/// Returns the indices of the arguments that are paths, each with its directory descriptor.
+pub(crate) fn path_arguments(call: Call) -> Vec<(usize, i32)> {
+    let (formats, mut paths) = (formats(call.number), Vec::new());
+    // The first argument of these syscalls is neither a file nor a directory descriptor.
+    let skipped = [libc::SYS_symlink, libc::SYS_symlinkat, libc::SYS_inotify_add_watch];
+    let first = usize::from(skipped.contains(&call.number));
+    for index in (first..formats.len()).filter(|index| formats[*index] == Format::String) {
+        let has_dirfd = index > first && formats[index - 1] == Format::Int;
+        let dirfd = if has_dirfd { call.arguments[index - 1] as i32 } else { libc::AT_FDCWD };
+        paths.push((index, dirfd));
+    }
+    paths
 }
 
 /// Returns true if the seccomp filter allows this call without a ptrace-stop when the syscall log

@@ -35,6 +35,7 @@ mod keep;
 mod lifecycle;
 mod local_faults;
 mod maelstrom;
+mod moving;
 mod network;
 mod network_faults;
 mod pacing;
@@ -78,6 +79,7 @@ const MODULES: &[&[Test]] = &[
     lifecycle::TESTS,
     local_faults::TESTS,
     maelstrom::TESTS,
+    moving::TESTS,
     network::TESTS,
     network_faults::TESTS,
     pacing::TESTS,

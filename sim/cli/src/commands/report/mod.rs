@@ -164,7 +164,7 @@ fn format_portable_arguments(source: &SourceArgs, seed: Option<u64>, paths: &Hos
 
 /// Returns the default report path, such as `small.html` or `raft-partition-42.html`.
 fn default_report_path(name: &str, seed: u64) -> String {
-    let stem = [".json", ".trace"].iter().find_map(|end| name.strip_suffix(end));
+    let stem = crate::ops::repro_file::stem(name).or(name.strip_suffix(".trace"));
     let stem = stem.map_or_else(|| run_file_stem(name, &seed.to_string()), str::to_string);
     format!("{stem}.html")
 }

@@ -42,7 +42,7 @@ pub(crate) fn run(
     // A single run needs no jobs, but an invalid number is an error there too.
     options.job_count()?;
     let mut watchdog = create_hang_watchdog(options.handler_timeout()?);
-    let is_repro = |path: &String| path.ends_with(repro_file::EXTENSION);
+    let is_repro = |path: &String| repro_file::is_repro(path);
     if let Some(path) = options.scenarios.iter().find(|path| is_repro(path)) {
         reject_repro_overrides(path, options)?;
         return match options.scenarios.as_slice() {

@@ -156,6 +156,12 @@ pub(super) fn run_repros(
         let reader = progress.as_mut().map(|progress| progress as _);
         let repro_run = executor.run_without_history(repro.plan.clone(), reader)?;
         drop(progress);
+        repro_file::note_host_differences(
+            *subject,
+            (path, repro),
+            &repro_run.report.outcome,
+            console,
+        );
         let stale = StaleRepro::detect(&mut executor, repro, &repro_run, &mut |_| Ok(()))?;
         let run = stale.as_ref().and_then(StaleRepro::deciding_run).unwrap_or(&repro_run);
         exit = exit.max_severity(Exit::of_run(run));

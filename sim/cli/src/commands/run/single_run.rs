@@ -234,6 +234,12 @@ fn check_stale_repro<'a>(
     executor: &mut Executor<'_>,
 ) -> Result<Option<StaleRepro<'a>>, CliError> {
     let Some(repro) = case.repro else { return Ok(None) };
+    repro_file::note_host_differences(
+        case.subject,
+        (case.name, repro),
+        &run.report.outcome,
+        console,
+    );
     if options.runs_once() {
         return Ok(StaleRepro::detect_without_running(repro, run));
     }

@@ -303,6 +303,18 @@ impl Document {
         result.map_err(|error| self.locate_deserialize_error(&error, &steps))
     }
 
+    /// If a key of `[config]` has a string, returns that and the document without the key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn split_config_key(&self, key: &str) -> Option<(&str, Document)> {
+        let (text, mut rest) = (self.string_at(&steps!["config", key])?, self.clone());
+        let ValueKind::Table(root) = &mut rest.root.node else { return None };
+        let config = root.entries.iter_mut().find(|entry| entry.key == "config")?;
+        let ValueKind::Table(config) = &mut config.value.node else { return None };
+        config.entries.retain(|entry| entry.key != key);
+        Some((text, rest))
+    }
+
     /// Returns true if the document sets a key, given as the path of its tables and its name.
     #[must_use]
     pub fn has_key(&self, path: &[&str]) -> bool {

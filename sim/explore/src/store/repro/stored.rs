@@ -20,13 +20,16 @@ pub struct StoredRepro {
     /// Whether the plan is the result of shrinking, or `None` if the file does not say. Read it
     /// through [`StoredRepro::is_shrunk`].
     pub shrunk: Option<bool>,
+    /// Where the files of real programs were found when the repro was opened. This is not stored.
+    #[doc(hidden)]
+    pub notes: Vec<String>,
 }
 
 impl StoredRepro {
     /// Creates the contents of a file that says whether its plan is the result of shrinking.
     #[must_use]
     pub fn new(repro: Repro, is_shrunk: bool) -> StoredRepro {
-        StoredRepro { repro, shrunk: Some(is_shrunk) }
+        StoredRepro { repro, shrunk: Some(is_shrunk), notes: Vec::new() }
     }
 
     /// Parses a repro file. Does not validate the plan against its protocol; see [`Repro::check`].
@@ -51,7 +54,7 @@ impl StoredRepro {
         }
         let fields: ReproFields = serde_json::from_str(text)
             .map_err(|error| ReproError::from_json_error("not a repro", &error))?;
-        let stored = StoredRepro { shrunk: fields.shrunk, repro: fields.into() };
+        let stored = StoredRepro { shrunk: fields.shrunk, repro: fields.into(), notes: Vec::new() };
         validate::check_fields(&stored.repro).map_err(|invalid| ReproError {
             place: Some(invalid.path.locate(text)),
             message: invalid.message,
@@ -88,7 +91,7 @@ impl StoredRepro {
 
 impl From<Repro> for StoredRepro {
     fn from(repro: Repro) -> StoredRepro {
-        StoredRepro { repro, shrunk: None }
+        StoredRepro { repro, shrunk: None, notes: Vec::new() }
     }
 }
 

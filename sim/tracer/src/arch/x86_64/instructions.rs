@@ -1,8 +1,8 @@
 //! Emulates `rdtsc`, `rdtscp` and `cpuid`, which expose the host's time or processor. Tracees are
 //! configured so that these instructions raise SIGSEGV.
 
+use super::cpu_model::cpuid;
 use super::{Call, Registers};
-use std::arch::x86_64::{__cpuid_count, CpuidResult};
 use std::collections::BTreeMap;
 
 /// The syscall `arch_prctl(ARCH_SET_CPUID, 0)`, which makes `cpuid` raise SIGSEGV. It fails on
@@ -81,34 +81,5 @@ impl Instruction {
         }
         registers.set(libc::RCX, cpu.into());
         registers.advanced(3)
-    }
-}
-
-/// Executes `cpuid` on the host, and masks the core's APIC id and the non-deterministic features,
-/// such as `rdrand`.
-fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
-    const RDRAND: u32 = 1 << 30;
-    const RDSEED: u32 = 1 << 18;
-    const TRANSACTIONS: u32 = 1 << 4 | 1 << 11;
-    const RDPID: u32 = 1 << 22;
-    let CpuidResult { eax, ebx, ecx, edx } = __cpuid_count(leaf, subleaf);
-    match (leaf, subleaf) {
-        (1, _) => [eax, ebx & 0x00ff_ffff, ecx & !RDRAND, edx],
-        (7, 0) => [eax, ebx & !(RDSEED | TRANSACTIONS), ecx & !RDPID, edx],
-        (0xb | 0x1f, _) => [eax, ebx, ecx, 0],
-        (0x8000_001e, _) => [0, ebx & !0xff, ecx & !0xff, edx],
-        _ => [eax, ebx, ecx, edx],
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn cpuid_hides_hardware_randomness_and_the_core() {
-        let [_, ebx, ecx, _] = cpuid(1, 0);
-        assert_eq!((ebx >> 24, ecx >> 30 & 1), (0, 0));
-        assert_eq!(cpuid(0, 0)[1], __cpuid_count(0, 0).ebx);
     }
 }

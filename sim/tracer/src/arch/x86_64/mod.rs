@@ -1,5 +1,6 @@
 //! Everything that depends on x86-64: registers, trapped instructions and the vDSO.
 
+pub(crate) mod cpu_model;
 mod instructions;
 mod vdso;
 

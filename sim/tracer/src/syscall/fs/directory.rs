@@ -29,8 +29,10 @@ pub(in crate::syscall) fn getdents64(
     size: u32,
 ) -> Handled {
     let File::Regular(directory) = cx.file(fd)? else { return Ok(Action::PassThrough) };
-    if cx.node.storage.is_image(directory.device) {
-        return list_image_directory(cx, fd, buffer, size as usize);
+    let copy = OpenFile::new(cx.copy(fd)?)?;
+    // The entries of `/proc` depend on the process that reads them.
+    if fs::fstatfs(&copy.fd)?.f_type != fs::PROC_SUPER_MAGIC {
+        return list_by_hash(cx, &copy, buffer, size as usize);
     }
     let length = cx.execute_original()?;
     let mut entries = cx.tracee.read_array(buffer, length as usize)?;
@@ -46,7 +48,7 @@ pub(in crate::syscall) fn getdents64(
     ok(length)
 }
 
-/// Returns the directory offset that follows an entry of an image: a hash of its name, as on ext4.
+/// Returns the directory offset that follows an entry: a hash of its name, as on ext4.
 /// The offset has 31 bits, so that every file system accepts it in `lseek`.
 fn offset_after(name: &[u8]) -> u64 {
     let fnv1a = |hash: u32, &byte: &u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
@@ -57,15 +59,19 @@ fn offset_after(name: &[u8]) -> u64 {
     }
 }
 
-/// Lists a directory of an image. The kernel's order would be that of the cache's file system.
-fn list_image_directory(cx: &mut Context<'_>, fd: Fd, buffer: Address, size: usize) -> Handled {
-    let directory = OpenFile::new(cx.copy(fd)?)?;
+/// Lists a directory in a fixed order. The kernel's depends on its version and the file system.
+fn list_by_hash(
+    cx: &mut Context<'_>,
+    directory: &OpenFile,
+    buffer: Address,
+    size: usize,
+) -> Handled {
     let (position, mut entries) = (fs::tell(&directory.fd)?, Vec::new());
     for entry in fs::Dir::new(directory.reopen(OFlags::DIRECTORY)?)? {
         let entry = entry?;
         let name = entry.file_name().to_bytes();
         if offset_after(name) > position {
-            entries.push((offset_after(name), name.to_vec()));
+            entries.push((offset_after(name), name.to_vec(), entry.ino()));
         }
     }
     entries.sort_unstable();
@@ -73,8 +79,8 @@ fn list_image_directory(cx: &mut Context<'_>, fd: Fd, buffer: Address, size: usi
     // Entries with the same offset cannot be split between two calls.
     for group in entries.chunk_by(|a, b| a.0 == b.0) {
         let start = bytes.len();
-        for (offset, name) in group {
-            bytes.extend(encode_entry(cx, &directory, *offset, name)?);
+        for (offset, name, inode) in group {
+            bytes.extend(encode_entry(cx, directory, *offset, name, *inode));
         }
         if bytes.len() > size {
             bytes.truncate(start);
@@ -96,18 +102,22 @@ fn encode_entry(
     directory: &OpenFile,
     offset: u64,
     name: &[u8],
-) -> Result<Vec<u8>, Errno> {
-    let stat = fs::statat(&directory.fd, name, AtFlags::SYMLINK_NOFOLLOW)?;
-    let inode = cx.node.storage.virtual_inode(stat.st_dev, stat.st_ino);
+    listed_inode: u64,
+) -> Vec<u8> {
+    // An entry that cannot be examined, such as a stale mount, has the type `DT_UNKNOWN`.
+    let stat = fs::statat(&directory.fd, name, AtFlags::SYMLINK_NOFOLLOW);
+    let (device, inode, mode) = stat
+        .map_or((directory.stat.st_dev, listed_inode, 0), |it| (it.st_dev, it.st_ino, it.st_mode));
+    let inode = cx.node.storage.virtual_inode(device, inode);
     let length = (LENGTH_OFFSET + 4 + name.len()).next_multiple_of(8);
     let mut entry = [inode.to_ne_bytes(), offset.to_ne_bytes()].concat();
     entry.extend((length as u16).to_ne_bytes());
     entry.resize(length, 0);
     let is_old = cx.call.number == libc::SYS_getdents;
     let (type_at, name_at) = if is_old { (length - 1, 18) } else { (18, 19) };
-    entry[type_at] = (stat.st_mode >> 12) as u8;
+    entry[type_at] = (mode >> 12) as u8;
     entry[name_at..][..name.len()].copy_from_slice(name);
-    Ok(entry)
+    entry
 }
 
 pub(in crate::syscall) fn readlink(

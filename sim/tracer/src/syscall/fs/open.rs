@@ -2,6 +2,7 @@
 
 use super::resolve::{Location, resolve};
 use super::{CWD, direct, or_end_run};
+use crate::image::pack::is_placeholder;
 use crate::ptrace::{Failure, Ptr, plain_struct};
 use crate::storage::OpenFile;
 use crate::syscall::{Action, Context, Fd, Handled, PathPtr, diagnostics, fail, fifo, ok, sdk};
@@ -67,6 +68,23 @@ fn execute_buffered(cx: &mut Context<'_>, flags_index: usize) -> Result<i64, Fai
     cx.execute(cx.call.with(flags_index, flags))
 }
 
+/// Fails for a file of which the run's archive has only the name, since it would seem empty.
+fn refuse_placeholder(
+    cx: &mut Context<'_>,
+    dirfd: Fd,
+    path: &[u8],
+    flags: i32,
+) -> Result<(), Failure> {
+    if cx.node.shared.host.archive.is_some()
+        && flags & libc::O_TRUNC == 0
+        && resolve(cx, dirfd, path, true).is_ok_and(|file| is_placeholder(&file.stat))
+    {
+        let file = format!("a file that was not packed ({})", path.escape_ascii());
+        return cx.refuse(file, Errno::NOENT);
+    }
+    Ok(())
+}
+
 fn open_file(
     cx: &mut Context<'_>,
     dirfd: Fd,
@@ -83,6 +101,7 @@ fn open_file(
         return ok(fd.0);
     }
     let has = |bits: i32| flags & bits == bits;
+    refuse_placeholder(cx, dirfd, &path, flags)?;
     let can_open_fifo = !has(libc::O_DIRECTORY) && !has(libc::O_CREAT | libc::O_EXCL);
     let may_have_fifos = cx.node.storage.has_fifos() || cx.node.volumes.has_mounted_directories();
     let is_writing = flags & libc::O_ACCMODE != libc::O_RDONLY;

@@ -88,7 +88,9 @@ fn virtual_device(cx: &mut Context<'_>, target: Target, device: u64) -> Result<u
         return Ok(number);
     }
     let magic = rustix::fs::fstatfs(target.open(cx)?.fd)?.f_type;
-    Ok(cx.node.storage.add_device(device, !VOLATILE_MAGICS.contains(&magic)))
+    let is_persistent =
+        !VOLATILE_MAGICS.contains(&magic) || cx.node.shared.host.source_devices.contains(&device);
+    Ok(cx.node.storage.add_device(device, is_persistent))
 }
 
 fn virtualize(cx: &mut Context<'_>, target: Target, host: Status) -> Result<Status, Failure> {

@@ -1,0 +1,240 @@
+//! Records the host in a plan, and finds the files of a repro in another directory or checkout.
+
+use super::checksums::{MOUNT_PREFIX, cached_checksum, mount_key};
+use super::plan_config::{CHECKSUMS_KEY, SplitPlan};
+use super::{ProgramSubject, all_configs, packing};
+use crate::host::ProgramProtocol;
+use crate::needs::edit_strings;
+use crate::project::{self, PLACE, SOURCE_KEY};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use squall::engine::plan::Plan;
+use squall::engine::subject::{PlanError, Portability, RecordFn, ReproParts};
+use squall_tracer::portability::{has_cpuid_faulting, host_facts};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+pub(super) const HOST_KEY: &str = "host";
+/// The dynamic loader changes with each build of the C library.
+const LOADER: &str = "/lib64/ld-linux-x86-64.so.2";
+
+/// The value of [`HOST_KEY`] in `plan.config`. It has no effect on the run.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct RecordedHost {
+    facts: BTreeMap<String, String>,
+    /// Whether the plan names no program, script, copy, mount or image by a path of its host.
+    relative_paths: bool,
+    /// The project, if the scenario has spelled out its absolute path.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    directory: Option<String>,
+}
+
+fn has_images(config: &Value) -> Vec<bool> {
+    let programs = config["programs"].as_object().into_iter().flatten();
+    programs.map(|(_, program)| program["image"].is_string()).collect()
+}
+
+fn current_facts(config: &Value) -> BTreeMap<String, String> {
+    static FACTS: LazyLock<Vec<(&str, String)>> = LazyLock::new(host_facts);
+    let mut facts: BTreeMap<_, _> =
+        FACTS.iter().map(|it| (it.0.to_string(), it.1.clone())).collect();
+    if project::archive().is_none() && has_images(config).contains(&false) {
+        facts.insert("C library".to_string(), cached_checksum(LOADER));
+    }
+    facts
+}
+
+pub(super) fn record_host(config: &mut Value) {
+    let directory = project::directory().display().to_string();
+    let text = without_records(config);
+    // A path such as `/srv`, or any path in a container, can be the node's own.
+    let is_named = directory.matches('/').count() > 1
+        && !has_images(config).contains(&true)
+        && replace_directory(&text, &directory, "") != text;
+    config[HOST_KEY] = json!(RecordedHost {
+        facts: current_facts(config),
+        relative_paths: named_files(config, &text).iter().all(|path| path.starts_with(PLACE)),
+        directory: is_named.then_some(directory),
+    });
+}
+
+/// Returns the JSON text of the settings in `config` that can refer to input files.
+fn without_records(config: &Value) -> String {
+    let entries = config.as_object().into_iter().flatten();
+    let skipped = [CHECKSUMS_KEY, HOST_KEY, SOURCE_KEY, "keep"];
+    entries.filter(|it| !skipped.contains(&it.0.as_str())).map(|it| it.1.to_string()).collect()
+}
+
+/// Returns the files with a checksum that `text` names by their paths, and not through `PATH`.
+fn named_files(config: &Value, text: &str) -> Vec<String> {
+    let keys = config[CHECKSUMS_KEY].as_object().into_iter().flat_map(|table| table.keys());
+    let paths = keys.map(|key| key.strip_prefix(MOUNT_PREFIX).unwrap_or(key));
+    let is_named = |path: &&str| path.starts_with('/') && text.contains(&json!(path).to_string());
+    paths.filter(is_named).map(String::from).collect()
+}
+
+/// Returns true if a file of a plan exists. That of an image may be followed by a tag.
+fn exists(path: &str) -> bool {
+    let untagged = path.split_once(':').map_or(path, |(path, _)| path);
+    project::host_path(path).exists() || project::host_path(untagged).exists()
+}
+
+/// Replaces the directory `old` in `text`, except where it is part of another path.
+fn replace_directory(text: &str, old: &str, new: &str) -> String {
+    let is_in_name = |it: char| it.is_alphanumeric() || "._-".contains(it);
+    let (mut result, mut end) = (String::new(), 0);
+    for (at, _) in text.match_indices(old) {
+        if !text[..at].ends_with(is_in_name) && !text[at + old.len()..].starts_with(is_in_name) {
+            result.extend([&text[end..at], new]);
+            end = at + old.len();
+        }
+    }
+    result + &text[end..]
+}
+
+fn edit_plan(plan: &mut Plan, edit: &dyn Fn(&str) -> String) {
+    let restarts = plan.faults.iter_mut().filter_map(|fault| fault.restart.as_mut());
+    restarts.flat_map(|it| it.config.values_mut()).for_each(|value| edit_strings(value, edit));
+    edit_strings(&mut plan.config, edit);
+    let Some(Value::Object(checksums)) = plan.config.get_mut(CHECKSUMS_KEY) else { return };
+    for (key, checksum) in std::mem::take(checksums) {
+        let mount = key.strip_prefix(MOUNT_PREFIX).map(|source| mount_key(&edit(source)));
+        checksums.insert(mount.unwrap_or_else(|| edit(&key)), checksum);
+    }
+}
+
+fn set_source(repro: &mut ReproParts<'_>, source: Option<&Path>) {
+    let Some(config) = repro.plan.config.as_object_mut() else { return };
+    let prefix = format!("config.{SOURCE_KEY}=");
+    config.remove(SOURCE_KEY);
+    repro.sets.retain(|set| !set.starts_with(&prefix));
+    if let Some(source) = source.and_then(|source| std::path::absolute(source).ok()) {
+        let source = Value::from(source.to_string_lossy());
+        repro.sets.push(format!("{prefix}{source}"));
+        config.insert(SOURCE_KEY.to_string(), source);
+    }
+}
+
+/// Finds the project if the working directory has none of its `files`: a directory above that, or
+/// one that contains the repro.
+fn find_project(files: &[String], repro: &Path) -> Option<PathBuf> {
+    if files.is_empty() || files.iter().any(|file| file != PLACE && exists(file)) {
+        return None;
+    }
+    let (here, repro) = (project::directory(), repro.canonicalize().ok()?);
+    let has_files = |candidate: &&Path| {
+        let _files = project::enter_source(candidate);
+        files.iter().all(|file| exists(file))
+    };
+    let found = here.ancestors().chain(repro.ancestors().skip(1)).find(has_files)?;
+    (found != here).then(|| found.to_owned())
+}
+
+/// Returns the outermost directory below which `files` have the same paths as in the project.
+fn find_old_project(files: &[String]) -> Option<&str> {
+    let mut candidates =
+        Path::new(files.first()?).ancestors().filter_map(Path::to_str).collect::<Vec<_>>();
+    candidates.pop();
+    let has_all = |old: &&str| {
+        files.iter().all(|it| Path::new(it).starts_with(old) && exists(&it.replacen(old, PLACE, 1)))
+    };
+    candidates.into_iter().rfind(has_all)
+}
+
+/// Makes the absolute paths of a repro's `files` lead to the project. Returns a note for people.
+fn move_absolute_paths(repro: &mut ReproParts<'_>, files: &[String]) -> Option<String> {
+    let here = project::directory().display().to_string();
+    let recorded = RecordedHost::deserialize(&repro.plan.config[HOST_KEY]).ok();
+    let moved = |old: &str| format!("using the current directory in place of {old}");
+    if let Some(old) = recorded.as_ref().and_then(|it| it.directory.as_ref()) {
+        let edit = |text: &str| replace_directory(text, old, &here);
+        if *old == here {
+            return None;
+        } else if exists(old) && !files.iter().any(|it| edit(it) != *it && exists(&edit(it))) {
+            return Some(format!("using the files in {old}, which it names by absolute paths"));
+        }
+        edit_plan(repro.plan, &edit);
+        repro.sets.iter_mut().chain([&mut *repro.text]).for_each(|text| *text = edit(text));
+        return Some(moved(old));
+    }
+    // Only the source of a mount can be the project itself.
+    let checksums = repro.plan.config[CHECKSUMS_KEY].clone();
+    let is_directory = |old: &&str| checksums.get(old).is_none();
+    let missing: Vec<String> = files.iter().filter(|it| !exists(it)).cloned().collect();
+    if let Some(old) = find_old_project(&missing).filter(is_directory)
+        && (recorded.is_none() || !exists(old))
+    {
+        let is_missing = |text: &str| missing.iter().any(|it| it == text);
+        edit_plan(repro.plan, &|text| text.replacen(old, PLACE, is_missing(text).into()));
+        return Some(moved(old));
+    }
+    let has_twin = |file: &&String| {
+        !Path::new(file).starts_with(&here)
+            && find_old_project(std::slice::from_ref(file)).is_some_and(|old| old != *file)
+    };
+    let file = files.iter().find(has_twin)?;
+    Some(format!("using {file} by its absolute path, and not the one in the current directory"))
+}
+
+impl<P: ProgramProtocol> Portability for ProgramSubject<P> {
+    fn relocate(&self, mut repro: ReproParts<'_>, path: &Path) -> Vec<String> {
+        if let Some(source) = repro.plan.config[SOURCE_KEY].as_str().map(PathBuf::from) {
+            let beside = path.with_file_name(source.file_name().unwrap_or_default());
+            // A missing archive is an error, and no reason to run the programs of this host.
+            if source.extension() == Some("tgz".as_ref()) {
+                let archive = if !source.exists() && beside.exists() { &beside } else { &source };
+                set_source(&mut repro, Some(archive));
+                return vec![format!("using the programs in {}", archive.display())];
+            }
+        }
+        set_source(&mut repro, None);
+        let text = without_records(&repro.plan.config) + &json!(repro.plan.faults).to_string();
+        let (own, absolute): (Vec<_>, Vec<_>) = named_files(&repro.plan.config, &text)
+            .into_iter()
+            .partition(|it| it.starts_with(PLACE));
+        if let Some(project) = find_project(&own, path) {
+            set_source(&mut repro, Some(&project));
+            return vec![format!("using the project in {}", project.display())];
+        }
+        move_absolute_paths(&mut repro, &absolute).into_iter().collect()
+    }
+
+    fn read_archive(&self, archive: &Path) -> Result<String, PlanError> {
+        Ok(project::load_archive(archive)?.1)
+    }
+
+    fn use_archive(&self, mut repro: ReproParts<'_>, archive: &Path) {
+        set_source(&mut repro, Some(archive));
+    }
+
+    fn pack(
+        &self,
+        plan: &Plan,
+        archive: &Path,
+        record: &mut RecordFn<'_>,
+    ) -> Result<Vec<String>, PlanError> {
+        let _files = project::enter(&plan.config)?;
+        let (split, mut plan) = (SplitPlan::new(plan)?, plan.clone());
+        record_host(&mut plan.config);
+        packing::pack(&plan, &split, &all_configs::<P>(&split.plan), archive, record)
+    }
+
+    fn host_differences(&self, plan: &Plan) -> Vec<String> {
+        let _files = project::enter(&plan.config);
+        let recorded = RecordedHost::deserialize(&plan.config[HOST_KEY]).unwrap_or_default();
+        let describe = |(name, here): (String, String)| {
+            let old = recorded.facts.get(&name).filter(|old| **old != here)?;
+            Some(format!("this host differs in its {name}: {here}; recorded with {old}"))
+        };
+        current_facts(&plan.config).into_iter().filter_map(describe).collect()
+    }
+
+    fn host_warnings(&self) -> Vec<String> {
+        let warning = "this processor or hypervisor has no CPUID faulting, so programs see the \
+            real processor: runs can differ on another, and those that use `rdrand` or `rdseed` \
+            do not repeat";
+        if has_cpuid_faulting() { Vec::new() } else { vec![warning.to_string()] }
+    }
+}

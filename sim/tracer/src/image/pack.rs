@@ -1,0 +1,190 @@
+//! Writes the archives of `squall pack`, in the format of `docker save` with three more files. The
+//! host, each image and each bind mount become an image that has only the files that a run used.
+
+use super::cache::{CONFIG, DIRECTORIES, FILES, Ownership};
+use super::source::{Hashing, hash};
+use super::{about, resolve, root_of};
+use crate::ipc;
+use crate::portability::{Extent, PackRequest, UsedFile};
+use crate::sandbox::Host;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use serde_json::{Value, json};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use tar::{EntryType, Header};
+
+pub(super) const INDEX: &str = "squall.json";
+pub(super) const REPRO: &str = "repro.json";
+const TRACE: &str = "repro.trace";
+/// The key that marks the configuration of a packed image.
+const PACKED_KEY: &str = "squall.packed";
+
+type Builder<'a> = tar::Builder<&'a mut dyn Write>;
+
+pub(super) fn is_packed(config: &str) -> bool {
+    serde_json::from_str::<Value>(config).is_ok_and(|config| config[PACKED_KEY] == true)
+}
+
+/// Returns true for a file that was packed without its contents. It has the sticky bit, which Linux
+/// ignores on regular files.
+pub(crate) fn is_placeholder(stat: &rustix::fs::Stat) -> bool {
+    stat.st_size == 0
+        && stat.st_mode & (libc::S_IFMT | libc::S_ISVTX) == libc::S_IFREG | libc::S_ISVTX
+}
+
+/// Writes an archive, and returns the regular files whose contents it has.
+pub(crate) fn write(request: &PackRequest, host: &Host) -> io::Result<Vec<UsedFile>> {
+    let mut index = request.index.clone();
+    (index.user, index.host) = (host.user(), "0".into());
+    let mounted = request.files.iter().filter(|file| file.extent == Extent::MountPoint);
+    index.mounted = mounted.map(|file| PathBuf::from(&file.path)).collect();
+    let mut origins = vec![None];
+    for (_, directory) in &mut index.images {
+        let origin = Some(directory.clone());
+        let known = origins.iter().position(|other| *other == origin);
+        *directory = known.unwrap_or(origins.len()).to_string().into();
+        origins.extend(known.is_none().then_some(origin));
+    }
+    let file = File::create(&request.path).map_err(about(request.path.display()))?;
+    let mut encoder = GzEncoder::new(file, Compression::new(2));
+    let mut archive = Builder::new(&mut encoder);
+    append_text(&mut archive, INDEX, &json!(index).to_string())?;
+    append_text(&mut archive, REPRO, &request.repro)?;
+    append_file(&mut archive, TRACE, &request.trace)?;
+    let (mut manifest, mut packed) = (Vec::new(), Vec::new());
+    for (tag, origin) in origins.into_iter().enumerate() {
+        let cached = origin.as_deref().or(host.archive.as_ref().map(|it| &*it.host));
+        let root = cached.map_or_else(|| "/".into(), root_of);
+        let layer = Layer { root, entries: RefCell::default() };
+        for file in request.files.iter().filter(|file| file.origin == origin) {
+            layer.add(file.path.as_ref(), file.extent)?;
+        }
+        let scratch = host.scratch().join("layer");
+        let keeps_owners = origin.is_some() || index.user.is_none();
+        for path in layer.write(&scratch, keeps_owners.then(|| pending_owners(cached)))? {
+            let (origin, path) = (origin.clone(), path.into());
+            packed.push(UsedFile { origin, path, extent: Extent::Contents });
+        }
+        let digest = Hashing::new(&mut File::open(&scratch)?).finish()?;
+        let original = cached.and_then(|it| fs::read_to_string(it.join(CONFIG)).ok());
+        let original: Value = serde_json::from_str(original.as_deref().unwrap_or("{}"))?;
+        let config = json!({
+            "os": "linux", "architecture": "amd64", "config": original["config"], PACKED_KEY: true,
+            "rootfs": { "type": "layers", "diff_ids": [format!("sha256:{digest}")] },
+        });
+        let config = config.to_string();
+        let names = [format!("{tag}/{}.json", hash(config.as_bytes())), format!("{tag}/layer.tar")];
+        append_text(&mut archive, &names[0], &config)?;
+        append_file(&mut archive, &names[1], &scratch)?;
+        let tags = [tag.to_string()];
+        manifest.push(json!({ "Config": names[0], "Layers": [names[1]], "RepoTags": tags }));
+    }
+    append_text(&mut archive, "manifest.json", &Value::from(manifest).to_string())?;
+    archive.into_inner()?;
+    encoder.finish()?;
+    Ok(packed)
+}
+
+fn new_header(size: u64, mode: u32, (uid, gid): (u32, u32)) -> Header {
+    let mut header = Header::new_gnu();
+    header.set_size(size);
+    header.set_mode(mode);
+    header.set_uid(uid.into());
+    header.set_gid(gid.into());
+    header
+}
+
+fn append_text(archive: &mut Builder<'_>, name: &str, text: &str) -> io::Result<()> {
+    archive.append_data(&mut new_header(text.len() as u64, 0o644, (0, 0)), name, text.as_bytes())
+}
+
+fn append_file(archive: &mut Builder<'_>, name: &str, path: &Path) -> io::Result<()> {
+    let file = File::open(path)?;
+    archive.append_data(&mut new_header(file.metadata()?.len(), 0o644, (0, 0)), name, file)
+}
+
+/// Returns the owners and modes that the cache lists for an image instead of applying them, sorted.
+fn pending_owners(cached: Option<&Path>) -> Vec<Ownership> {
+    let read = |name| ipc::receive::<Vec<_>>(&mut File::open(cached?.join(name)).ok()?).ok();
+    let mut owners: Vec<Ownership> =
+        [DIRECTORIES, FILES].into_iter().filter_map(read).flatten().collect();
+    owners.sort_by(|a, b| a.path.cmp(&b.path));
+    owners
+}
+
+/// A selection of the files below `root`.
+struct Layer {
+    root: PathBuf,
+    /// Whether the contents of each path are needed. No parent of a path is a symbolic link.
+    entries: RefCell<BTreeMap<PathBuf, bool>>,
+}
+
+impl Layer {
+    /// Adds a file, and the directories and links that lead to it.
+    fn add(&self, path: &Path, extent: Extent) -> io::Result<()> {
+        let visit = |path: &Path| {
+            self.entries.borrow_mut().entry(path.to_owned()).or_default();
+            self.root.join(path).read_link().ok()
+        };
+        let path = match path.parent().zip(path.file_name()) {
+            Some((parent, name)) if extent != Extent::Target => resolve(parent, &visit)?.join(name),
+            _ => resolve(path, &visit)?,
+        };
+        let source = self.root.join(&path);
+        if extent == Extent::Tree && !source.is_symlink() {
+            for entry in fs::read_dir(source).into_iter().flatten() {
+                self.add(&path.join(entry?.file_name()), extent)?;
+            }
+        }
+        if path.parent().is_some() {
+            *self.entries.borrow_mut().entry(path).or_default() |= extent != Extent::Name;
+        }
+        Ok(())
+    }
+
+    /// Writes the entries that exist, and returns those with contents. Without `owners`, all belong
+    /// to the user who runs the archive.
+    fn write(self, to: &Path, owners: Option<Vec<Ownership>>) -> io::Result<Vec<PathBuf>> {
+        let (mut file, mut packed) = (File::create(to)?, Vec::new());
+        let mut layer = Builder::new(&mut file);
+        for (path, is_needed) in self.entries.into_inner() {
+            let source = self.root.join(&path);
+            let Ok(metadata) = source.symlink_metadata() else { continue };
+            let (mut mode, mut owner) = (metadata.mode() & 0o7777, (0, 0));
+            if let Some(owners) = &owners {
+                owner = (metadata.uid(), metadata.gid());
+                if let Ok(at) =
+                    owners.binary_search_by_key(&path.as_os_str(), |it| it.path().as_os_str())
+                {
+                    (mode, owner) = (owners[at].mode, (owners[at].uid, owners[at].gid));
+                }
+            }
+            let mut header = new_header(0, mode, owner);
+            header.set_mtime(metadata.mtime().max(0) as u64);
+            if metadata.is_symlink() {
+                header.set_entry_type(EntryType::Symlink);
+                layer.append_link(&mut header, &path, source.read_link()?)?;
+            } else if metadata.is_dir() {
+                header.set_entry_type(EntryType::Directory);
+                layer.append_data(&mut header, &path, io::empty())?;
+            } else if is_needed
+                && metadata.is_file()
+                && let Ok(file) = File::open(&source)
+            {
+                header.set_size(metadata.len());
+                layer.append_data(&mut header, &path, file.take(metadata.len()))?;
+                packed.push(path);
+            } else {
+                header.set_mode(if metadata.len() == 0 { mode } else { mode | libc::S_ISVTX });
+                layer.append_data(&mut header, &path, io::empty())?;
+            }
+        }
+        layer.finish()?;
+        Ok(packed)
+    }
+}

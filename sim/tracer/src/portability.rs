@@ -1,0 +1,125 @@
+//! What lets a run move to another host: the source of its files, archives, and facts of the host.
+
+use crate::image::{Image, resolve_below, root_of};
+use serde::{Deserialize, Serialize};
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The command-line argument that makes the executable test CPUID faulting.
+pub(crate) const CPUID_MARKER: &str = "--squall-cpuid";
+
+/// The files that nodes without an image see.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct HostFiles {
+    /// The archive whose files replace those of the host.
+    pub archive: Option<Archive>,
+    /// Top-level directories of nodes, each with the directory of the host that it shows.
+    pub project_mounts: Vec<(PathBuf, PathBuf)>,
+    /// Whether responses list the files that nodes use.
+    pub records_use: bool,
+}
+
+/// The index of an archive, which describes the host that has packed it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Archive {
+    pub project: PathBuf,
+    /// The uid and gid of the user, unless that could use all ids.
+    pub user: Option<(u32, u32)>,
+    /// The imported directories that were too large to be copied into nodes.
+    pub mounted: Vec<PathBuf>,
+    /// The directory of each entry of `[config.needs]`.
+    pub needs: Vec<(String, PathBuf)>,
+    /// The directories that stand in for the user's `PATH`.
+    pub search_path: Vec<PathBuf>,
+    /// The name and the cache directory of each image and bind mount. In the file, a tag takes the
+    /// place of each cache directory.
+    pub images: Vec<(String, PathBuf)>,
+    /// The cache directory of the image that has the host's files.
+    pub host: PathBuf,
+}
+
+impl Archive {
+    /// Unpacks an archive into the cache of images. Returns its index and the text of its repro.
+    pub fn load(path: &Path, cache: &Path) -> io::Result<(Archive, String)> {
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        return crate::image::cache::load_packed(path, cache);
+        #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+        Err(io::Error::other(format!("{:?} needs Linux on x86-64", (path, cache))))
+    }
+
+    pub fn image(&self, name: &str) -> io::Result<Image> {
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        if let Some((_, directory)) = self.images.iter().find(|(other, _)| other == name) {
+            return crate::image::cache::read_image(directory);
+        }
+        Err(io::Error::other(format!("the archive lacks {name}")))
+    }
+
+    /// Resolves the symbolic links in a path of the host that has packed the archive.
+    pub fn canonicalize(&self, path: &Path) -> io::Result<PathBuf> {
+        Ok(Path::new("/").join(resolve_below(&root_of(&self.host), path)?))
+    }
+
+    /// Returns the unpacked file for `path`, or an empty path if its links form a loop.
+    #[must_use]
+    pub fn locate(&self, path: &Path) -> PathBuf {
+        let root = root_of(&self.host);
+        resolve_below(&root, path).map(|path| root.join(path)).unwrap_or_default()
+    }
+}
+
+/// How much of a file an archive needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Extent {
+    /// Only the directory entry. A regular file becomes an empty placeholder.
+    Name,
+    Contents,
+    /// The contents of the file that any symbolic links lead to.
+    Target,
+    /// The contents of the file, and of all files below it.
+    Tree,
+    /// An entry of [`Archive::mounted`].
+    MountPoint,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct UsedFile {
+    /// The cache directory of the file's image or bind mount, or `None` for a file of the host.
+    pub origin: Option<PathBuf>,
+    pub path: OsString,
+    pub extent: Extent,
+}
+
+/// A request to write an archive. Only a tracer can read the files of subordinate ids.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct PackRequest {
+    pub path: PathBuf,
+    /// The index, without `user`, `mounted` and `host`.
+    pub index: Archive,
+    pub files: Vec<UsedFile>,
+    pub repro: String,
+    pub trace: PathBuf,
+}
+
+/// Returns the properties of this host that can change a run, by name.
+#[must_use]
+pub fn host_facts() -> Vec<(&'static str, String)> {
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    return vec![
+        ("kernel", rustix::system::uname().release().to_string_lossy().into_owned()),
+        ("processor", crate::arch::cpu_model::describe_host()),
+        ("limits", crate::sandbox::describe_lowered_limits()),
+        ("user", format!("uid {}", rustix::process::geteuid().as_raw())),
+    ];
+    #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+    Vec::new()
+}
+
+/// Tests in a subprocess whether the tracer can intercept `cpuid`.
+#[must_use]
+pub fn has_cpuid_faulting() -> bool {
+    Command::new("/proc/self/exe").arg(CPUID_MARKER).output().is_ok_and(|it| it.status.success())
+}

@@ -1,0 +1,172 @@
+//! Tests that repros run in other directories, and that archives run without their programs.
+
+use crate::harness::{TRIAL, TmpDir, compiled};
+use serde_json::Value;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+tests![
+    repro_runs_the_project_of_the_current_directory,
+    absolute_paths_fall_back_to_the_current_directory,
+    regression_test_fails_if_its_repro_cannot_run,
+    nodes_see_a_fixed_machine,
+    archive_has_only_used_files_and_works_in_every_command,
+    damaged_archive_is_one_error,
+];
+
+/// A directory with the project `old`, whose server fails after a second.
+struct Checkouts(TmpDir);
+
+impl Checkouts {
+    fn new(name: &str, keys: &str) -> Checkouts {
+        let checkouts = Checkouts(TmpDir::new(&format!("moving-{name}")));
+        let header = "format = 1\nscenario = { protocol = 'programs', duration = '3s' }\n\
+                      cluster = { nodes = 1, clients = 0 }\n[config.programs.node]";
+        let keys = keys.replace("TOP", &checkouts.0.path().to_string_lossy());
+        checkouts.write("old/it.toml", &format!("{header}\n{keys}\n"));
+        checkouts.write("old/server.sh", "echo running $0; sleep 1; exit 3");
+        checkouts
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
+        fs::write(self.path(name), text).unwrap();
+    }
+
+    fn edit_config(&self, edit: impl FnOnce(&mut Value)) {
+        let text = fs::read_to_string(self.path("r.json")).unwrap();
+        let mut repro: Value = serde_json::from_str(&text).unwrap();
+        edit(&mut repro["plan"]["config"]);
+        self.write("r.json", &repro.to_string());
+    }
+
+    /// Runs squall in `directory`, and checks its exit code and a part of its output.
+    fn check(&self, directory: &str, arguments: &str, code: i32, expected: &str) -> String {
+        let mut command = Command::new(TRIAL);
+        command.args(arguments.split(' ')).current_dir(self.path(directory));
+        let output = command.env("XDG_CACHE_HOME", self.path("cache")).output().unwrap();
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(
+            output.status.code() == Some(code) && text.contains(expected),
+            "{arguments}: {text}"
+        );
+        text
+    }
+}
+
+const PIN: &str = "run it.toml --seed 0 --pin ../r.json";
+const COMMAND: &str = "command = ['sh', 'server.sh']";
+
+fn repro_runs_the_project_of_the_current_directory() {
+    let top = Checkouts::new("relative", &format!("{COMMAND}\ninit = [['sh', '../init.sh']]"));
+    top.write("init.sh", "true");
+    top.check("old", PIN, 1, "running /squall-project/server.sh");
+    assert!(!fs::read_to_string(top.path("r.json")).unwrap().contains("/tmp/"));
+    top.edit_config(|config| config["host"]["facts"]["kernel"] = "2.6.0".into());
+
+    top.write("new/server.sh", "sleep 2; exit 4");
+    let text = top.check("new", "run ../r.json", 1, "new/server.sh has changed");
+    assert_eq!(text.matches("this host differs").count(), 1, "{text}");
+    assert!(text.contains("recorded with 2.6.0"), "{text}");
+
+    fs::rename(top.path("old"), top.path("renamed")).unwrap();
+    let text = top.check("renamed", "run ../r.json", 1, "running /squall-project/server.sh");
+    assert!(!text.contains("squall: "), "{text}");
+    top.write("renamed/below/file", "");
+    let text = top.check("renamed/below", "run ../../r.json", 1, "using the project in");
+    assert!(!text.contains("no longer"), "{text}");
+}
+
+fn absolute_paths_fall_back_to_the_current_directory() {
+    let top = Checkouts::new("absolute", "command = ['sh', 'TOP/old/server.sh']");
+    top.check("old", PIN, 1, "/old/server.sh");
+    top.write("new/server.sh", "echo second checkout; exit 3");
+    top.check("new", "run ../r.json", 1, "second checkout");
+    // The repros of earlier releases do not say where their project was.
+    top.edit_config(|config| drop(config.as_object_mut().unwrap().remove("host")));
+    top.check("new", "run ../r.json", 1, "old/server.sh by its absolute path");
+    fs::remove_dir_all(top.path("old")).unwrap();
+    let text = top.check("new", "run ../r.json", 1, "using the current directory in place of");
+    assert!(text.contains("second checkout"), "{text}");
+}
+
+fn regression_test_fails_if_its_repro_cannot_run() {
+    let top = Checkouts::new("regression", "command = ['false']");
+    let test = squall::programs(top.path("old/it.toml")).with_executable(TRIAL);
+    let test = test.strategy("uniform").seeds(0..1);
+    let failure =
+        || *std::panic::catch_unwind(|| test.holds()).unwrap_err().downcast::<String>().unwrap();
+    assert!(failure().contains("saved"));
+    for entry in fs::read_dir(top.path("old/regressions")).unwrap() {
+        let path = entry.unwrap().path();
+        let text = fs::read_to_string(&path).unwrap();
+        fs::write(path, text.replace("\"false\"", "\"/squall-project/unbuilt\"")).unwrap();
+    }
+    assert!(failure().starts_with("cannot run"));
+}
+
+fn nodes_see_a_fixed_machine() {
+    let top =
+        Checkouts::new("machine", &format!("command = ['{}']", compiled("programs/machine.c")));
+    top.check("old", PIN, 1, "GenuineIntel 13 6.1.0 3632 UTC UTC . .. c b z");
+    let has_faulting = fs::read_to_string("/proc/cpuinfo").unwrap().contains(" cpuid_fault");
+    top.check("old", "doctor it.toml", 0, if has_faulting { "ok" } else { "no CPUID faulting" });
+}
+
+fn archive_has_only_used_files_and_works_in_every_command() {
+    let keys = format!("{COMMAND}\nenvironment.TOKEN = 'hidden'\ncopy.settings = 'settings'");
+    let top = Checkouts::new("archive", &keys);
+    // The node cannot see `private`, although it has a file with the same path.
+    let private = TmpDir::new("moving-private");
+    let private = private.path().display();
+    fs::write(format!("{private}/key"), "secret").unwrap();
+    let script = format!(
+        "mkdir {private}; : >{private}/key; cat settings; cd ${{0%/*}}; echo *; cat link; sleep 1; exit 3"
+    );
+    for (name, text) in [("server.sh", &*script), ("settings", "a"), ("data", "b"), ("unread", "c")]
+    {
+        top.write(&format!("old/{name}"), text);
+    }
+    std::os::unix::fs::symlink("data", top.path("old/link")).unwrap();
+    top.check("old", PIN, 1, "unread");
+    let listing = top.check("old", "pack ../r.json", 0, "and the same output");
+    assert!(listing.starts_with("../r.squall.tgz\n"), "{listing}");
+    for text in ["old/data\n", "old/settings\n", "bin/sleep\n", "variable TOKEN"] {
+        assert!(listing.contains(text), "{text}: {listing}");
+    }
+    assert!(!["unread", "/key", "hidden"].iter().any(|text| listing.contains(text)), "{listing}");
+    top.write("old/server.sh", "sleep 9");
+    top.check("old", "pack ../r.json", 2, "now has no violation");
+
+    ["old", "cache"].iter().for_each(|name| fs::remove_dir_all(top.path(name)).unwrap());
+    assert!(!top.check("", "run r.squall.tgz", 1, "unread").contains("squall: "));
+    top.check("", "shrink r.squall.tgz", 0, "r-small.json");
+    top.check("", "pack r-small.json", 0, "r-small.squall.tgz");
+    top.check("", "report r.squall.tgz", 0, "r.html");
+    let inspect = "inspect r.squall.tgz --at 500ms --node n1 -- cat";
+    for file in ["/usr/bin/env", "/squall-project/unread"] {
+        top.check("", &format!("{inspect} {file}"), 1, "No such file");
+    }
+}
+
+fn damaged_archive_is_one_error() {
+    let top = Checkouts::new("damaged", COMMAND);
+    top.check("old", PIN, 1, "");
+    top.check("old", "pack ../r.json", 0, "");
+    let path = top.path("r.squall.tgz");
+    let mut tar = Command::new("gzip").arg("-dc").arg(&path).output().unwrap().stdout;
+    let (middle, compressed) = (tar.len() / 2, fs::read(&path).unwrap());
+    tar[middle] ^= 1;
+    for (bytes, problem) in
+        [(&tar[..], "layer 1"), (&compressed[..9999], "cannot use"), (&[], "missing")]
+    {
+        fs::remove_dir_all(top.path("cache")).unwrap();
+        fs::write(&path, bytes).unwrap();
+        assert_eq!(top.check("", "run r.squall.tgz", 2, problem).lines().count(), 1);
+    }
+}
