@@ -48,6 +48,27 @@ impl FinishedRun {
         Some(plan)
     }
 
+    /// Derives the run of [`Self::plan_for_next_failure`] from this one, if the next failure is an
+    /// assertion whose reason code `reason_of` knows. Allowing an assertion changes no event. The
+    /// violation keeps the time of the earlier one, which a sweep does not use.
+    pub(crate) fn derive_next_failure(
+        &self,
+        reason_of: &dyn Fn(&str) -> Option<String>,
+    ) -> Option<FinishedRun> {
+        let mut next = FinishedRun { plan: self.plan_for_next_failure()?, ..self.clone() };
+        let outcome = &mut next.report.outcome;
+        let mut observations = outcome.stats.observations();
+        let mut failures = observations.failures.iter_mut().filter(|it| !it.is_allowed);
+        failures.next()?.is_allowed = true;
+        let failure = failures.next().filter(|it| it.property == ASSERTIONS.name)?;
+        let Ending::Violated(violation) = &mut outcome.ending else { return None };
+        violation.reason = reason_of(&failure.cause)?;
+        violation.sentence.clone_from(&failure.sentence);
+        outcome.cause = Some(failure.cause.clone());
+        outcome.stats.set_observations(&observations);
+        Some(next)
+    }
+
     /// Creates a placeholder for a run whose ending is known but whose report is unavailable.
     #[must_use]
     pub fn from_ending(plan: Plan, ending: Ending) -> FinishedRun {

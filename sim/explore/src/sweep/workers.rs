@@ -13,6 +13,7 @@ use crate::store::repro::Repro;
 use crate::{Executor, FinishedRun, Tally};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
+use squall_engine::scenario::protocol_info::ASSERTIONS;
 use squall_engine::subject::{PlanError, Subject};
 use squall_engine::trace::Reader;
 use std::fmt;
@@ -290,7 +291,8 @@ impl SharedState<'_> {
         Ok(())
     }
 
-    /// Reruns a plan for each failure after its first, so that a known one hides no other.
+    /// Records each failure of a run after its first, so that a known one hides no other. An
+    /// assertion that has failed before in the sweep costs no rerun.
     fn record_later_failures(
         &self,
         worker: &WorkerState,
@@ -299,13 +301,22 @@ impl SharedState<'_> {
         watchdog: &mut Watchdog,
     ) -> Result<(), SweepError> {
         let variant = &self.sweep.lanes[task.lane];
-        let mut next = first.plan_for_next_failure();
+        let reason_of = |id: &str| {
+            let groups = lock(&self.findings).sorted_by_severity();
+            let group = groups
+                .iter()
+                .find(|it| it.scenario == variant.called && it.cause.as_deref() == Some(id))?;
+            Some(group.signature.strip_prefix(ASSERTIONS.name)?.strip_prefix('/')?.to_string())
+        };
+        let mut latest = None;
         for _ in 0..LATER_FAILURES_MAX {
-            let Some(plan) = next else { break };
+            let previous = latest.as_ref().unwrap_or(first);
+            let Some(plan) = previous.plan_for_next_failure() else { break };
             let allowed = serde_json::json!(plan.checks.allowed_assertions());
             let mut sets = self.sweep.sets.clone();
             sets.push(format!("checks.allow_assertions={allowed}"));
-            let rerun = match self.host.run(variant.planner.subject(), plan, None, watchdog) {
+            let run = || self.host.run(variant.planner.subject(), plan, None, watchdog);
+            let rerun = match previous.derive_next_failure(&reason_of).map_or_else(run, Ok) {
                 Ok(rerun) => rerun,
                 // The error may follow from a failure that the sweep reports anyway.
                 Err(_) if lock(&self.findings).new_failure_count() > 0 => break,
@@ -316,7 +327,7 @@ impl SharedState<'_> {
             if let Some(finding) = Finding::from_run(&variant.called, &rerun) {
                 self.record_finding(variant, finding, &rerun.plan, &sets)?;
             }
-            next = rerun.plan_for_next_failure();
+            latest = Some(rerun);
         }
         Ok(())
     }
