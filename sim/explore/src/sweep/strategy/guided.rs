@@ -4,6 +4,7 @@
 //! Invariant: runs within a generation do not influence each other, and their feedback is applied
 //! in run order.
 
+use super::ablation::{Feature, disabled_feature};
 use super::aiming::aim;
 use super::corpus::{BranchPoint, Corpus, Timeline};
 use super::intensity::{Density, choose, depends_on_fault_rate, plan_with_density};
@@ -64,6 +65,7 @@ struct Knowledge {
     dynamic_properties: bool,
     keeps_fault_rate: bool,
     has_programs: bool,
+    disabled: Option<Feature>,
     short_calm: ShortCalm,
     corpus: Corpus,
     moments: Moments,
@@ -113,11 +115,16 @@ impl Knowledge {
             dynamic_properties: subject.capabilities().dynamic_properties,
             keeps_fault_rate: depends_on_fault_rate(&plan),
             has_programs,
+            disabled: disabled_feature()?,
             short_calm: ShortCalm::default(),
             corpus: Corpus::default(),
             moments: Moments::default(),
             surveyed: Mutex::default(),
         })
+    }
+
+    fn uses(&self, feature: Feature) -> bool {
+        self.disabled != Some(feature)
     }
 
     /// Returns false for a `sometimes` property of a Rust protocol, which no trigger can wait for.
@@ -157,6 +164,7 @@ impl Knowledge {
         let subject = variant.planner.subject();
         if self.has_programs
             && !self.keeps_fault_rate
+            && self.uses(Feature::Sites)
             && replace_by_even_stalls(subject, &mut plan, &spare, &roster, stream)
         {
             return Ok(plan);
@@ -169,9 +177,14 @@ impl Knowledge {
                 }
             }
             Aiming::Sites => aim_at_sites(subject, &mut plan, &roster, stream),
-            Aiming::Series => replace_by_series(subject, &mut plan, &spare, &roster, stream),
+            Aiming::Series => {
+                let has_crashes = replace_by_series(&mut plan, &spare, &roster, stream);
+                if has_crashes && stream.below(4) != 0 && self.uses(Feature::Sites) {
+                    aim_at_sites(subject, &mut plan, &roster, stream);
+                }
+            }
         }
-        if !self.keeps_fault_rate {
+        if !self.keeps_fault_rate && self.uses(Feature::OpenSettings) {
             vary_open_settings(&mut plan, &variant.planner, &self.facts, stream);
         }
         debug_assert!(has_unique_fault_names(&plan), "a fault's name selects its random streams");
@@ -186,11 +199,12 @@ impl Knowledge {
         }
         // Real programs recover slowly, and do little if faults are dense.
         let series_odds = if self.facts.roles.is_empty() { 8 } else { 2 };
-        if stream.below(series_odds) == 0 && !self.keeps_fault_rate {
+        if stream.below(series_odds) == 0 && !self.keeps_fault_rate && self.uses(Feature::Series) {
             return (Density::Long, Aiming::Series);
         }
         let density = choose(stream, [Sparse, Sparse, Mixed, High]);
-        let uses_sites = stream.below(2) == 0 && !self.keeps_fault_rate;
+        let uses_sites =
+            stream.below(2) == 0 && !self.keeps_fault_rate && self.uses(Feature::Sites);
         (density, if uses_sites { Aiming::Sites } else { Aiming::Moments(moments) })
     }
 }
@@ -209,10 +223,11 @@ impl Strategy for GuidedStrategy {
 
     fn shorten(&self, task: Task, plan: &Plan) -> Option<Plan> {
         let stream = &mut Stream::named(task.seed, StreamKind::Chaos, "guided calm");
-        if stream.below(WHOLE_CALM_INTERVAL) == 0 {
+        let known = &self.variants[task.lane];
+        if stream.below(WHOLE_CALM_INTERVAL) == 0 || !known.uses(Feature::ShortCalm) {
             return None;
         }
-        let saving = self.variants[task.lane].short_calm.saving(plan)?;
+        let saving = known.short_calm.saving(plan)?;
         lock(&self.shortened).insert(task.number, plan.clone());
         Some(cut_calm(plan, saving))
     }
@@ -253,7 +268,9 @@ impl Strategy for GuidedStrategy {
                     known.moments.add_mark(mark);
                 }
             }
-            known.corpus.add(plan, timeline);
+            if known.uses(Feature::Corpus) {
+                known.corpus.add(plan, timeline);
+            }
         }
         for known in &mut self.variants {
             known.moments.merge_sends(std::mem::take(&mut *lock(&known.surveyed)));

@@ -3,6 +3,7 @@
 //! Invariant: a plan depends only on the index of its run and on the feedback from earlier
 //! generations, applied in run order. It never depends on the number of threads.
 
+mod ablation;
 mod aiming;
 mod corpus;
 mod crash_points;

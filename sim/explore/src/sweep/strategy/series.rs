@@ -6,25 +6,23 @@
 use super::aiming::{Template, choose_templates, unused_name, with_target};
 use super::intensity::{choose, is_chaos, storm_length};
 use super::moments::Moment;
-use super::sites::aim_at_sites;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::{Fault, KindSpec, SyscallClass};
 use squall_engine::scenario::protocol_info::LEADER_ROLES;
 use squall_engine::scenario::{Roster, Waiver};
 use squall_engine::stream::Stream;
-use squall_engine::subject::Subject;
 use squall_engine::units::{Span, SpanRange};
 
 const SERIES_MAX: usize = 16;
 
-/// Does nothing if no chaos fault in `plan` or `spare` has a single target.
+/// Returns true for a series of crashes. Does nothing if no chaos fault in `plan` or `spare` has a
+/// single target.
 pub(super) fn replace_by_series(
-    subject: &dyn Subject,
     plan: &mut Plan,
     spare: &[Fault],
     roster: &Roster,
     stream: &mut Stream,
-) {
+) -> bool {
     // A fault that leaves a node's memory intact lets it act on outdated state.
     let weight = |kind: &str| match kind {
         "partition" => 6,
@@ -61,18 +59,16 @@ pub(super) fn replace_by_series(
         end = at + fault.length().map_or(Span::ZERO, |length| length.high);
         series.push(fault);
     }
-    let Some(has_crashes) = series.first().map(|fault| fault.crash.is_some()) else { return };
+    let Some(has_crashes) = series.first().map(|fault| fault.crash.is_some()) else { return false };
     plan.faults.retain(|fault| !is_chaos(fault));
     for fault in series {
         plan.faults.push(Fault { name: unused_name(plan, fault.kind().name()), ..fault });
-    }
-    if has_crashes && stream.below(4) != 0 {
-        aim_at_sites(subject, plan, roster, stream);
     }
     // A deposed leader is as good a target as the new one.
     if !plan.checks.allow.contains(&Waiver::AmbiguousRole) {
         plan.checks.allow.push(Waiver::AmbiguousRole);
     }
+    has_crashes
 }
 
 /// Returns a leader's role that only the kind of `node` has, since `[chaos]` may spare other kinds.
