@@ -118,6 +118,11 @@ pub(crate) fn known_assertion_hides_no_later_one() {
     let output = project.expect(1, &format!("{sweep} {bug} --out third"));
     assert_mentions(&output, &["\"late\" is false"]);
     project.expect(1, "merge third --out merged");
+    // Only the first seed is rerun, but the later failure of each seed counts.
+    project.expect(1, &format!("sweep compose.yaml --seeds 3 --no-shrink {bug} --out fourth"));
+    let summary = read_json(&project, "fourth/summary.json");
+    let groups = summary["groups"].as_array().expect("the summary has groups");
+    assert_eq!(groups.iter().map(|group| &group["runs"]).collect::<Vec<_>>(), [3, 3]);
     let output = project.expect(1, &format!("run compose.yaml --seeds 2 {bug}"));
     assert_mentions(&output, &["2 of 2 seeds failed", "\"late\" is false"]);
 }
@@ -175,4 +180,22 @@ pub(crate) fn certificate_from_the_future_gets_the_start_date() {
     assert_mentions(&project.expect(1, "run a.json --logs"), &["app1 2027-03-01"]);
     project.expect(0, "new --compose compose.yaml");
     assert_mentions(&project.expect(0, "describe compose.toml --toml"), &["start = \"2"]);
+}
+
+pub(crate) fn declared_operations_get_clients_and_errors_have_their_line() {
+    let compose = "services: { app: { image: ./image, command: main } }
+x-squall:
+  chaos: {}
+  scenario: { duration: 1s, calm: 500ms }
+  config:
+    operations:
+      put: { model: write }
+      get:
+        model: read";
+    let script = r#"while read line; do echo "${line%%,*},\"ok\":null}"; done"#;
+    let project = project("operations", compose, script);
+    let output = project.expect(1, "run compose.yaml --seed 1");
+    assert_mentions(&output, &["VIOLATED: linearizable", "cluster.clients"]);
+    let project = project.with("compose.yaml", compose.replace("read", "peek"));
+    assert_mentions(&project.expect(2, "run compose.yaml"), &["compose.yaml:9:"]);
 }

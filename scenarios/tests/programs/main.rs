@@ -34,6 +34,17 @@ fn is_tracing_forbidden() -> bool {
     String::from_utf8_lossy(&report).contains("programs cannot run here")
 }
 
+/// The tests of real servers are reported as ignored unless those are installed.
+fn server_trials(skip: bool) -> impl IntoIterator<Item = Trial> {
+    let is_missing = |server| Command::new(server).arg("--version").output().is_err();
+    let skip = skip || ["redis-server", "etcd"].into_iter().any(is_missing);
+    let trials = trials![
+        operations::commands_run_among_the_requests_of_the_redis_client,
+        operations::gateway_requests_run_among_those_of_the_etcd_client,
+    ];
+    trials.map(|trial| trial.with_ignored_flag(skip))
+}
+
 fn container_trials() -> impl IntoIterator<Item = Trial> {
     trials![
         containers::files_outlast_all_faults_but_those_that_recreate,
@@ -87,6 +98,7 @@ fn main() -> ExitCode {
         defaults::crash_is_a_kill_until_one_key_adds_power_loss,
         defaults::spared_service_is_the_target_of_no_generated_fault,
         defaults::run_reports_each_failed_assertion_unless_it_is_allowed,
+        defaults::declared_operations_get_clients_and_errors_have_their_line,
         defaults::known_assertion_hides_no_later_one,
         defaults::resolver_knows_containers_shuffles_replicas_and_lists_unknown_names,
         defaults::numbered_service_is_shown_under_its_own_name,
@@ -120,6 +132,7 @@ fn main() -> ExitCode {
         operations::acknowledged_order_is_read_back_after_a_triggered_crash,
         operations::failure_shrinks_to_few_operations_with_simple_arguments,
         operations::open_settings_vary_and_failing_operations_are_listed,
+        operations::client_declares_operations_in_its_source,
         operations::final_check_reads_the_history,
         operations::wrong_requests_and_pointers_never_pass,
         operations::generated_client_passes_and_finds_a_bad_compaction,
@@ -130,5 +143,6 @@ fn main() -> ExitCode {
     let skip = !required && is_tracing_forbidden();
     let traced = traced.into_iter().chain(container_trials());
     let trials = untraced_trials().chain(traced.map(|trial| trial.with_ignored_flag(skip)));
+    let trials = trials.chain(server_trials(skip));
     libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
 }

@@ -197,6 +197,73 @@ pub(crate) fn generated_client_passes_and_finds_a_bad_compaction() {
     project.expect(run, 1, &["compact revision=<put>"]);
 }
 
+pub(crate) fn client_declares_operations_in_its_source() {
+    let project = Project::new("source", "");
+    project.expect("new --client python store", 0, &[]);
+    let path = project.0.join("store/client.py");
+    let client = fs::read_to_string(&path).expect("the client exists");
+    let run = "run store/scenario.toml --seed 1 --set config.operations={get={model='read'}} \
+               --set config.operations_from=client.py --set workload.operations=20";
+    project.expect(run, 2, &["client.py has no comment"]);
+    for (declaration, code, texts) in [
+        ("put = { model = 'write' }", 0, ["put =", "linearizable"]),
+        ("put = { model = 'store' }", 2, ["client.py:2:", "no `store`"]),
+        ("put.modle = 'write'", 2, ["client.py:2:", "`modle`"]),
+        ("get = {}", 2, ["client.py:2:", "already declared"]),
+    ] {
+        let text = format!("\n# squall:operation {declaration}\n{client}");
+        fs::write(&path, text).expect("cannot write the client");
+        project.expect(run, code, &texts);
+    }
+}
+
+/// Returns a project in which a built-in client reads and writes among other operations.
+fn with_built_in_client(client: &str, config: &str) -> Project {
+    let scenario = format!(
+        "format = 1
+        scenario = {{ protocol = 'programs', duration = '1s', calm = '500ms' }}
+        cluster.nodes = 1
+        workload = {{ pace = '50ms', keys = 1 }}
+        [config]
+        start = 'ready'
+        client = '{client}'
+        operations.get.model = 'read'
+        operations.put.model = 'write'
+        {config}"
+    );
+    Project::new(client, &scenario)
+}
+
+pub(crate) fn commands_run_among_the_requests_of_the_redis_client() {
+    let config = "programs.node.command = ['redis-server', '--protected-mode', 'no']
+        programs.node.ready.port = 6379
+        operations.scan.command = ['SCAN', '0']
+        operations.drop = { command = ['DEL', '{name}'], args.name.result = 'scan/1/0' }
+        operations.add = { model = 'add', command = ['SADD', 's', '{value}'] }
+        operations.has = { model = 'contains', command = ['SISMEMBER', 's', '{value}'] }";
+    let project = with_built_in_client("redis", config);
+    let run = "run it.toml --seed 1 --set workload.mix={get=1,put=1,scan=1";
+    project.expect(&format!("{run},add=1,has=1}}"), 0, &["linearizable"]);
+    project.expect(&format!("{run},drop=1}}"), 1, &["linearizable", "drop name=<scan>"]);
+    project.expect("run it.toml --set config.operations.scan={}", 2, &["`scan` needs `command`"]);
+    project.expect("run it.toml --set config.operations.put.idempotent=true", 2, &["`command`"]);
+}
+
+pub(crate) fn gateway_requests_run_among_those_of_the_etcd_client() {
+    let config = r#"programs.node.ready = { port = 2379, http = '/health' }
+        programs.node.command = ['etcd', '--listen-client-urls=http://{ip}:2379',
+            '--advertise-client-urls=http://{ip}:2379']
+        operations.drop = { http = 'POST /v3/kv/deleterange', body = '{"key": "eA=="}' }
+        [config.operations.compact]
+        http = 'POST /v3/kv/compaction'
+        body = '{"revision": {revision}}'
+        args.revision.result = 'put/header/revision'"#;
+    let project = with_built_in_client("etcd", config);
+    let run = "run it.toml --seed 1 --set workload.mix={get=1,put=1";
+    project.expect(&format!("{run},compact=1}} --logs"), 0, &["finished scheduled compaction"]);
+    project.expect(&format!("{run},drop=1}}"), 1, &["linearizable", "invokes drop"]);
+}
+
 pub(crate) fn bad_declaration_is_one_error_with_its_line() {
     for (old, new, line, message) in [
         ("\"add\"", "'put'", 13, "no `put`; use one of read, add"),
@@ -214,6 +281,7 @@ pub(crate) fn bad_declaration_is_one_error_with_its_line() {
         ("token =", "value =", 17, "already an argument of the model"),
         ("idempotent = true", "read_back = 'total'", 18, "neither `model`"),
         ("idempotent = true", "absent = [404]", 18, "only to reads"),
+        ("idempotent = true", "command = ['PING']", 18, "`command` needs `config.client"),
         ("idempotent = true", "fails = [42]", 18, "42 is not a status"),
         ("\"/total\"", "'total'", 23, "a JSON pointer"),
         ("[chaos]", "[workload]\nmix.read = 1\n[chaos]", 26, "has no operation `read`"),

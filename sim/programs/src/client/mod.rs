@@ -5,7 +5,7 @@
 mod etcd;
 pub(crate) mod http;
 mod lines;
-mod redis;
+pub(crate) mod redis;
 
 use crate::config::Client;
 use crate::server::{Answer, Operation};

@@ -53,6 +53,10 @@ pub(crate) struct Config {
     /// The operations that clients invoke, by name. They replace the workload's own.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) operations: Declarations,
+    /// A source file beside the scenario, whose comments `squall:operation NAME = { … }` are added
+    /// to `operations`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) operations_from: Option<String>,
     /// When the run's clock starts. With `ready`, the workload and the faults wait until all
     /// programs are ready and `setup` has run.
     #[serde(skip_serializing_if = "is_default")]

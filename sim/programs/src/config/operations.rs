@@ -12,7 +12,7 @@ const MAX_SIZE: u64 = 16_000_000;
 
 pub(crate) type Declarations = BTreeMap<String, Declaration>;
 
-/// An operation that clients invoke. `{NAME}` in `http`, `headers` and `body` is an argument.
+/// An operation that clients invoke. `{NAME}` in its request is an argument.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Declaration {
@@ -30,7 +30,10 @@ pub(crate) struct Declaration {
     /// The operation that must find what this one has acknowledged, at the end of the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) read_back: Option<String>,
-    /// With `client = "http"`: the method and the path, such as `PUT /items/{key}`.
+    /// With the client `redis`: the words of a command, such as `["INCRBY", "total", "{value}"]`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) command: Vec<String>,
+    /// With the client `http` or `etcd`: the method and the path, such as `PUT /items/{key}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) http: Option<String>,
     /// The headers of the request.

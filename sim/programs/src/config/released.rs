@@ -170,6 +170,7 @@ impl Config {
         let operations = needs.remove(CARRIER).and_then(|it| serde_json::from_str(&it.has).ok());
         super::Config {
             operations: operations.unwrap_or_default(),
+            operations_from: None,
             needs,
             slow: self.slow,
             client: self.client,

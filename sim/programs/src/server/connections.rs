@@ -3,7 +3,7 @@
 use super::responses::respond;
 use super::{Operation, Program, Service, Shared};
 use crate::address::{address_of, connection_id, connection_owner};
-use crate::client::http::{self, ParseError};
+use crate::client::http::ParseError;
 use crate::client::{BuiltInClient, Outcome};
 use crate::preview;
 use crate::process::Process;
@@ -14,7 +14,7 @@ use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input};
 use std::collections::VecDeque;
 
 pub(super) struct Connections {
-    client: &'static dyn BuiltInClient,
+    pub(super) client: &'static dyn BuiltInClient,
     port: u16,
     /// The open connection of each client process.
     ids: VecMap<ClientProcess, ClientId>,
@@ -68,7 +68,7 @@ impl Connections {
         inputs
     }
 
-    /// Like [`Connections::send`], for the HTTP request of a declared operation.
+    /// Like [`Connections::send`], for the encoded request of a declared operation.
     pub(super) fn send_declared(
         &mut self,
         request: &Request<WorkloadModel>,
@@ -172,7 +172,7 @@ impl Connection {
         shared: &Shared,
     ) {
         if let Some(declared) = &shared.declared {
-            return self.deliver_declared(cx, declared, process, shared);
+            return self.deliver_declared(cx, client, declared, process, shared);
         }
         while let Some(request) = self.pending.front()
             && let Some((length, outcome)) = self.decode(client, request.operation())
@@ -200,6 +200,7 @@ impl Connection {
     fn deliver_declared(
         &mut self,
         cx: &mut Context<'_, Program>,
+        client: &dyn BuiltInClient,
         declared: &DeclaredWorkload,
         process: &Process,
         shared: &Shared,
@@ -209,10 +210,10 @@ impl Connection {
             self.is_closing = true;
             return;
         };
-        let outcome = match http::parse(&self.received, self.is_closed) {
-            Ok(response) => {
-                self.is_closing |= !response.is_persistent || response.length < self.received.len();
-                declared.decode_http(request, &response)
+        let outcome = match declared.decode(client, request, &self.received, self.is_closed) {
+            Ok((outcome, is_reusable)) => {
+                self.is_closing |= !is_reusable;
+                outcome
             }
             Err(ParseError::Malformed(expected)) => Outcome::Malformed(expected),
             Err(ParseError::Incomplete) if !self.is_closed => return,

@@ -157,7 +157,7 @@ impl Program {
         };
         let inputs = match &mut self.clients {
             ClientTransport::BuiltIn(connections) => {
-                let bytes = declared.encode_http(request, &args);
+                let bytes = declared.encode(connections.client, request, &args);
                 cx.note(format_args!("sends {}", preview::describe(&bytes)));
                 connections.send_declared(request, bytes, &self.shared)
             }

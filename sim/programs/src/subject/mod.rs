@@ -42,8 +42,17 @@ const STARTUP_EVENTS: u64 = 400;
 /// is simulated in Rust.
 const EVENT_COST: u64 = 25;
 /// The keys of `[config]` that apply to the whole run. A restart fault cannot override them.
-const RUN_KEYS: [&str; 8] =
-    ["needs", "slow", "start", "workload", "operations", "setup", "drivers", "final_checks"];
+const RUN_KEYS: [&str; 9] = [
+    "needs",
+    "slow",
+    "start",
+    "workload",
+    "operations",
+    "operations_from",
+    "setup",
+    "drivers",
+    "final_checks",
+];
 
 /// Runs a protocol on a [`ProgramHost`].
 pub(crate) struct ProgramSubject<P>(pub(crate) ProtocolSubject<P>);
@@ -70,9 +79,12 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             return Ok((scenario, config));
         }
         if let Some(subject) = P::WORKLOAD_SUBJECT
-            && ["workload", "operations"].iter().any(|key| document.has_key(&["config", key]))
+            && ["workload", "operations", "operations_from"]
+                .iter()
+                .any(|key| document.has_key(&["config", key]))
         {
-            return subject.typed(&declared::with_default_clients(document)?);
+            let load = |it: &Document| subject.typed(&declared::with_default_clients(it)?);
+            return declared::with_source_operations(document, load);
         }
         let (mut scenario, untyped) = self.0.typed(document)?;
         let mut config: P::Config = document.config()?;

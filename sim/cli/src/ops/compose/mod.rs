@@ -154,6 +154,13 @@ fn default_scenario(
     }
     let mut scenario = Node::new(&start, Value::Map(Vec::new()));
     parts.into_iter().for_each(|part| overlay(&mut scenario, part));
+    // Runs with declared operations draw their number of clients.
+    if let Some(config) = overrides.and_then(|it| it.get("config"))
+        && config.get("operations").or(config.get("operations_from")).is_some()
+        && let Some(cluster) = scenario.get_mut("cluster")
+    {
+        cluster.remove("clients");
+    }
     scenario.relocate(&start);
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     let about = scenario.with_text(&format!("the services of {name} recover from faults"));

@@ -45,7 +45,12 @@ impl Writer<'_> {
             let path = [path, &[name.as_str()]].concat();
             match (&node.value, path.as_slice()) {
                 (Value::Null, _) => {}
-                (Value::Map(_), [_] | ["config", "programs"] | ["config", "programs", _]) => {
+                (
+                    Value::Map(_),
+                    [_]
+                    | ["config", "programs" | "operations"]
+                    | ["config", "programs" | "operations", _],
+                ) => {
                     sections.push((path, node, false));
                 }
                 (Value::List(items), [_] | [_, _]) if has_only_tables(items) => {

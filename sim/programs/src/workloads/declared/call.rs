@@ -75,6 +75,12 @@ impl Call {
         Value::Object(args).to_string()
     }
 
+    /// Returns the result `value`, which a built-in client has decoded as `model`.
+    pub(super) fn answer(&self, value: Value, model: Answer) -> Answer {
+        let (name, model) = (self.name.clone(), Some(model));
+        Answer::Declared(Box::new(CallResult { name, model, value, duplicate: None }))
+    }
+
     /// Returns the result `value`, which the model reads as `ok`.
     pub(crate) fn decode(&self, value: Value, ok: &Value) -> Result<Answer, &'static str> {
         let mut result =

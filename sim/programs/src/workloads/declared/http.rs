@@ -1,7 +1,7 @@
 //! Encodes declared operations as HTTP requests, and interprets the responses.
 
 use super::DeclaredWorkload;
-use super::call::{Args, call_of, model_name, plain_text};
+use super::call::{Args, Call, call_of, model_name, plain_text};
 use crate::client::Outcome;
 use crate::client::http::Response;
 use crate::config::{Argument, Declaration};
@@ -15,7 +15,7 @@ pub(super) fn is_name(text: &str) -> bool {
 }
 
 /// Replaces each `{NAME}`. `{brace}` is an opening brace, and other braces are left alone.
-fn expand(template: &str, value_of: &mut dyn FnMut(&str) -> String) -> String {
+pub(super) fn expand(template: &str, value_of: &mut dyn FnMut(&str) -> String) -> String {
     let mut parts = template.split('{');
     let mut text = parts.next().unwrap_or_default().to_string();
     for part in parts {
@@ -51,8 +51,9 @@ impl Declaration {
     pub(super) fn placeholders(&self) -> Vec<(&'static str, String)> {
         let mut names = Vec::new();
         let headers = self.headers.values().map(|value| ("headers", Some(value)));
+        let words = self.command.iter().map(|word| ("command", Some(word)));
         for (key, text) in
-            headers.chain([("http", self.http.as_ref()), ("body", self.body.as_ref())])
+            headers.chain(words).chain([("http", self.http.as_ref()), ("body", self.body.as_ref())])
         {
             expand(text.map_or("", String::as_str), &mut |name| {
                 names.push((key, name.to_string()));
@@ -64,7 +65,11 @@ impl Declaration {
 
     /// Returns true if requests contain the argument. A client program gets all arguments.
     pub(super) fn sends(&self, argument: &str) -> bool {
-        self.http.is_none() || self.placeholders().iter().any(|(_, name)| name == argument)
+        !self.has_request() || self.placeholders().iter().any(|(_, name)| name == argument)
+    }
+
+    pub(super) fn has_request(&self) -> bool {
+        self.http.is_some() || !self.command.is_empty()
     }
 
     fn header(&self, name: &str) -> Option<&str> {
@@ -73,7 +78,7 @@ impl Declaration {
 }
 
 impl DeclaredWorkload {
-    pub(crate) fn encode_http(&self, request: &Request<WorkloadModel>, args: &Args) -> Vec<u8> {
+    pub(super) fn encode_http(&self, request: &Request<WorkloadModel>, args: &Args) -> Vec<u8> {
         let declaration = &self.declarations[&call_of(request).name];
         let fill = |template: Option<&String>, escape: fn(&Value) -> String| {
             expand(template.map_or("", String::as_str), &mut |name| escape(&args[name]))
@@ -110,7 +115,7 @@ impl DeclaredWorkload {
             .any(|(of, pointer)| of == name && !pointer.is_empty())
     }
 
-    pub(crate) fn decode_http(
+    pub(super) fn decode_http(
         &self,
         request: &Request<WorkloadModel>,
         response: &Response,
@@ -132,16 +137,20 @@ impl DeclaredWorkload {
             Err(_) if needs_data || self.needs_field_of(&call.name) => None,
             Err(_) => Some(String::from_utf8_lossy(&response.body).trim().into()),
         };
-        let Some(value) = value else { return Outcome::Unknown };
-        let ok = match &call.model {
-            None => Value::Null,
-            Some(model) if value.is_null() && !model.writes() => empty_result(model),
-            Some(_) if !needs_data => (value != false).into(),
-            Some(Operation::Ids(_)) => value.clone(),
-            Some(_) => parse_numbers(&value),
-        };
-        call.decode(value, &ok).map_or_else(Outcome::Malformed, Outcome::Done)
+        value.map_or(Outcome::Unknown, |it| decode_value(call, it, declaration.result.is_some()))
     }
+}
+
+/// Converts a result to the type of the call's model. `is_selected` means that `result` chose it.
+pub(super) fn decode_value(call: &Call, value: Value, is_selected: bool) -> Outcome<Answer> {
+    let ok = match &call.model {
+        None => Value::Null,
+        Some(model) if value.is_null() && !model.writes() => empty_result(model),
+        Some(model) if !is_selected && !returns_data(model) => (value != false).into(),
+        Some(Operation::Ids(_)) => value.clone(),
+        Some(_) => parse_numbers(&value),
+    };
+    call.decode(value, &ok).map_or_else(Outcome::Malformed, Outcome::Done)
 }
 
 /// Returns false if a successful status is all that the model needs to know.

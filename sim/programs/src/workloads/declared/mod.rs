@@ -9,15 +9,18 @@ mod generator;
 mod http;
 mod properties;
 mod settings;
+mod source;
+mod transport;
 mod variation;
 
 pub(crate) use attempts::Attempt;
 pub(crate) use call::{Args, Call, CallResult, call_of};
 pub(crate) use settings::{apply_defaults, validate, validate_plan, with_default_clients};
+pub(crate) use source::with_source_operations;
 pub(crate) use variation::Variation;
 
 use super::{Generator, Workload};
-use crate::config::{Config, Declarations};
+use crate::config::{Client, Config, Declarations};
 use attempts::Journal;
 use squall::engine::plan::Plan;
 use squall::prelude::Time;
@@ -26,6 +29,7 @@ use std::cell::RefCell;
 /// The declared operations of one run.
 pub(crate) struct DeclaredWorkload {
     declarations: Declarations,
+    client: Client,
     workload: Option<Workload>,
     /// The generator of `workload`. The default model needs none.
     generator: Option<Generator>,
@@ -50,6 +54,7 @@ impl DeclaredWorkload {
         Some(DeclaredWorkload {
             enabled: enabled.map(|(index, _)| index).collect(),
             declarations: config.operations,
+            client: config.client,
             workload: config.workload,
             generator: config.workload.map(|workload| Generator::new(workload, keys)),
             seed: plan.seed,

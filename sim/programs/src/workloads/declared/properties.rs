@@ -82,8 +82,8 @@ impl DeclaredWorkload {
         let find =
             |id| entries.iter().position(|it| it.operation.call().is_some_and(|it| it.id == id));
         let declaration = &self.declarations[&call.name];
-        // A whole HTTP body can differ between responses, for example by a timestamp.
-        let has_stable_result = declaration.http.is_none() || declaration.result.is_some();
+        // A whole response can differ between attempts, for example by a timestamp or a count.
+        let has_stable_result = !declaration.has_request() || declaration.result.is_some();
         let (reason, problem, cause) = if let Some(element) = result.duplicate {
             let add = Operation::Set(GrowingSetOp::Add(element));
             let cause = entries.iter().position(|entry| *entry.operation.modelled() == add);

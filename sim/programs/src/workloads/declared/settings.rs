@@ -5,6 +5,7 @@ use super::call::{Arg, Call, model_args, model_name};
 use super::generator::model_operations;
 use super::http::is_name;
 use super::variation::MIN_CLIENTS;
+use crate::client;
 use crate::config::{Argument, Client, Config, Declaration};
 use crate::validate::{InvalidSetting, invalid};
 use crate::workloads::model::{Operation, WorkloadModel};
@@ -71,12 +72,6 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
             return invalid(&["config", "final_checks"], "`history` needs `config.operations`");
         }
         return Ok(());
-    }
-    if !matches!(config.client, Client::Http | Client::Lines) {
-        return invalid(
-            &["config", "client"],
-            "`config.operations` needs the client `http` or `lines`",
-        );
     }
     if scenario.cluster.clients == 0 {
         return invalid(
@@ -170,7 +165,11 @@ impl Validator<'_> {
         self.validate_model()?;
         self.validate_arguments()?;
         self.validate_read_back()?;
-        if self.config.client == Client::Http {
+        let client = self.config.client;
+        if client != Client::Redis && !self.declaration.command.is_empty() {
+            return self.error(&["command"], "`command` needs `config.client = \"redis\"`");
+        }
+        if client == Client::Http || client == Client::Etcd && http.is_some() {
             self.validate_request()?;
             return self.validate_response();
         }
@@ -182,8 +181,35 @@ impl Validator<'_> {
             ("fails", !fails.is_empty()),
             ("absent", !absent.is_empty()),
         ];
-        let Some((key, _)) = keys.iter().find(|(_, is_set)| *is_set) else { return Ok(()) };
-        self.error(&[key], format!("`{key}` needs `config.client = \"http\"`"))
+        if let Some((key, _)) = keys.iter().find(|(_, is_set)| *is_set) {
+            let needed = if client == Client::Etcd { "http" } else { "config.client = \"http\"" };
+            return self.error(&[key], format!("`{key}` needs `{needed}`"));
+        }
+        if self.declaration.has_request() {
+            return self.validate_placeholders("command", "`command`");
+        }
+        self.validate_built_in()
+    }
+
+    /// Validates an operation without a request of its own.
+    fn validate_built_in(&self) -> Result<(), InvalidSetting> {
+        let Some(client) = client::for_kind(self.config.client) else { return Ok(()) };
+        let Declaration { model, args, idempotent, .. } = self.declaration;
+        let request = if self.config.client == Client::Redis { "command" } else { "http" };
+        let (name, models) = (self.name, client.operations());
+        if self.config.workload.is_some() {
+            return self.error(&[], format!("with `config.workload`, `{name}` needs `{request}`"));
+        }
+        if !model.as_deref().is_some_and(|model| models.contains(&model)) {
+            let models = models.join(", ");
+            return self
+                .error(&[], format!("`{name}` needs `{request}`, or a `model` of {models}"));
+        }
+        if *idempotent || !args.is_empty() {
+            let key = if *idempotent { "idempotent" } else { "args" };
+            return self.error(&[key], format!("`{key}` needs `{request}`"));
+        }
+        Ok(())
     }
 
     fn validate_model(&self) -> Result<(), InvalidSetting> {
@@ -276,6 +302,10 @@ impl Validator<'_> {
                 return self.error(&["headers", name], format!("cannot set the header `{name}`"));
             }
         }
+        self.validate_placeholders("http", "`http`, `headers` or `body`")
+    }
+
+    fn validate_placeholders(&self, request: &str, places: &str) -> Result<(), InvalidSetting> {
         for (key, name) in self.declaration.placeholders() {
             if !self.args.contains(&name) {
                 let message = format!("`{{{name}}}` is not an argument; add it to `args`");
@@ -287,8 +317,7 @@ impl Validator<'_> {
                 || name == "offset"
                 || name == "key" && self.scenario.workload.keys == 1;
             if !is_constant || self.declaration.args.contains_key(name) {
-                let message = format!("`{{{name}}}` must occur in `http`, `headers` or `body`");
-                return self.error(&["http"], message);
+                return self.error(&[request], format!("`{{{name}}}` must occur in {places}"));
             }
         }
         Ok(())

@@ -1,0 +1,95 @@
+//! Sends declared operations over the connections of the built-in clients. An operation without
+//! `http` or `command` is the client's own request for its `model`.
+
+use super::DeclaredWorkload;
+use super::call::{Args, Call, call_of, model_name, plain_text};
+use super::http::{decode_value, expand};
+use crate::client::http::{self, ParseError};
+use crate::client::{BuiltInClient, Outcome, redis};
+use crate::config::Client;
+use crate::server;
+use crate::workloads::model::{Answer, Operation, WorkloadModel};
+use serde_json::Value;
+use squall::prelude::Request;
+
+impl DeclaredWorkload {
+    fn built_in_operation<'c>(&self, call: &'c Call) -> Option<&'c server::Operation> {
+        let Some(Operation::Service(operation)) = &call.model else { return None };
+        (!self.declarations[&call.name].has_request()).then_some(operation)
+    }
+
+    pub(crate) fn encode(
+        &self,
+        client: &dyn BuiltInClient,
+        request: &Request<WorkloadModel>,
+        args: &Args,
+    ) -> Vec<u8> {
+        let call = call_of(request);
+        if let Some(operation) = self.built_in_operation(call) {
+            return client.encode(operation).expect("`model` has been validated");
+        }
+        if self.client != Client::Redis {
+            return self.encode_http(request, args);
+        }
+        let words = self.declarations[&call.name].command.iter();
+        let words = words.map(|word| expand(word, &mut |name| plain_text(&args[name])));
+        redis::encode_command(&words.collect::<Vec<_>>())
+    }
+
+    /// Returns the outcome of the response in `received`, and whether the connection can be reused.
+    pub(crate) fn decode(
+        &self,
+        client: &dyn BuiltInClient,
+        request: &Request<WorkloadModel>,
+        received: &[u8],
+        is_closed: bool,
+    ) -> Result<(Outcome<Answer>, bool), ParseError> {
+        let call = call_of(request);
+        let built_in = self.built_in_operation(call);
+        let (value, is_reusable) = if self.client == Client::Redis {
+            let mut rest = received;
+            let reply = redis::parse_reply(&mut rest, 0)?;
+            if built_in.is_none() {
+                return Ok((decode_reply(call, reply), rest.is_empty()));
+            }
+            (reply.unwrap_or_default(), rest.is_empty())
+        } else {
+            let response = http::parse(received, is_closed)?;
+            let is_reusable = response.is_persistent && response.length >= received.len();
+            if built_in.is_none() {
+                return Ok((self.decode_http(request, &response), is_reusable));
+            }
+            (serde_json::from_slice(&response.body).unwrap_or_default(), is_reusable)
+        };
+        let decoded = built_in.and_then(|operation| client.decode(received, operation));
+        let outcome = match decoded.map_or(Outcome::Unknown, |(_, outcome)| outcome) {
+            Outcome::Done(answer) => Outcome::Done(call.answer(value, Answer::Service(answer))),
+            Outcome::Refused => Outcome::Refused,
+            Outcome::RetryElsewhere => Outcome::RetryElsewhere,
+            Outcome::Unknown => Outcome::Unknown,
+            Outcome::Malformed(expected) => Outcome::Malformed(expected),
+        };
+        Ok((outcome, is_reusable))
+    }
+}
+
+/// Interprets the reply to a `command`. A script can fail after it has written, so most errors
+/// leave the outcome unknown.
+fn decode_reply(call: &Call, reply: Result<Value, String>) -> Outcome<Answer> {
+    let model = call.model.as_ref().map(model_name).unwrap_or_default();
+    match reply {
+        Ok(value)
+            if matches!(
+                model.as_str(),
+                "cas" | "contains" | "acquire" | "release" | "transfer"
+            ) =>
+        {
+            decode_value(call, (!value.is_null() && value != 0).into(), false)
+        }
+        Ok(value) => decode_value(call, value, false),
+        Err(error) if redis::classify_error(&error) == Outcome::RetryElsewhere => {
+            Outcome::RetryElsewhere
+        }
+        Err(_) => Outcome::Unknown,
+    }
+}
