@@ -112,7 +112,7 @@ fn regression_test_fails_if_its_repro_cannot_run() {
 
 fn nodes_see_a_fixed_machine() {
     let top =
-        Checkouts::new("machine", &format!("command = ['{}']", compiled("programs/machine.c")));
+        Checkouts::new("machine", &format!("command = ['{}']", compiled("programs/identity.c")));
     top.check("old", PIN, 1, "GenuineIntel 13 6.1.0 3632 UTC UTC . .. c b z");
     let has_faulting = fs::read_to_string("/proc/cpuinfo").unwrap().contains(" cpuid_fault");
     top.check("old", "doctor it.toml", 0, if has_faulting { "ok" } else { "no CPUID faulting" });
