@@ -20,6 +20,7 @@ use crate::commands::run::RunArgs;
 use crate::commands::schema::SchemaArgs;
 use crate::commands::shrink::ShrinkArgs;
 use crate::commands::sweep::{MergeArgs, SweepArgs};
+use crate::commands::verify::VerifyArgs;
 use crate::commands::worker::WorkerArgs;
 use crate::host::color::Color;
 use crate::host::exit::CliError;
@@ -81,6 +82,8 @@ pub(crate) enum Command {
     Inspect(InspectArgs),
     /// Write an archive of a repro and its programs, which runs on other machines.
     Pack(PackArgs),
+    /// Decide from variants of a repro whether its failure is fixed.
+    Verify(VerifyArgs),
     /// Run many seeds in parallel and group the failures.
     Sweep(SweepArgs),
     /// Merge the results of a sharded sweep.
@@ -138,6 +141,7 @@ impl Command {
             Command::Run(options) => !options.json,
             Command::Sweep(options) => !options.json,
             Command::Shrink(options) => !options.json,
+            Command::Verify(options) => !options.json,
             Command::Explain(options) => !options.json,
             _ => false,
         }
@@ -178,6 +182,7 @@ impl Command {
             Command::Run(RunArgs { limit, .. })
             | Command::Sweep(SweepArgs { limit, .. })
             | Command::Shrink(ShrinkArgs { limit, .. })
+            | Command::Verify(VerifyArgs { limit, .. })
             | Command::Explain(ExplainArgs { limit, .. }) => limit,
             Command::Replay(ReplayArgs { source, .. })
             | Command::Inspect(InspectArgs { source, .. })

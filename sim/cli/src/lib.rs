@@ -91,6 +91,7 @@ fn dispatch(
         Command::Run(options) => commands::run::run(catalogue, options, console),
         Command::Shrink(options) => commands::shrink::shrink(catalogue, options, console),
         Command::Explain(options) => commands::explain::explain(catalogue, options, console),
+        Command::Verify(options) => commands::verify::verify(catalogue, options, console),
         Command::Sweep(options) => commands::sweep::sweep(catalogue, options, console),
         Command::Merge(options) => commands::sweep::merge(catalogue, options, console),
         Command::Replay(options) => commands::replay::replay(catalogue, options, console),

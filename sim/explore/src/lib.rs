@@ -14,6 +14,8 @@ pub mod shrink;
 mod store;
 pub mod sweep;
 pub mod text;
+#[doc(hidden)]
+pub mod verify;
 pub mod what_if;
 
 pub use exec::executor::{Executor, Readers, Run};

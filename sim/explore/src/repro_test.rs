@@ -5,10 +5,13 @@
 //!
 //! * Shrinking ends a run just after its violation, so a fix that only adds a delay would pass. The
 //!   plan therefore also runs with more time.
-//! * Different timing can hide a bug that is still present, so the original run is repeated too.
+//! * Different timing can hide a bug that is still present, so the original run is repeated too,
+//!   followed by a bounded number of variants.
 //! * Parts of the plan may no longer apply to the protocol. These are reported.
 
 use crate::repro::{Repro, StoredRepro, is_stale, original_plan};
+use crate::symptom::{group_signature, is_same_cause};
+use crate::verify::{self, Recheck};
 use crate::{Executor, FinishedRun};
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
@@ -33,6 +36,9 @@ pub struct ReproTest {
     pub original: Option<FinishedRun>,
     /// One message for each part of the plan that the protocol no longer exercises.
     pub unexercised: Vec<String>,
+    /// The variants that were run because no other run shows the recorded failure.
+    #[doc(hidden)]
+    pub variants: Recheck,
 }
 
 /// The further runs that show whether a changed repro's pass is meaningful. Empty if the repro's
@@ -46,13 +52,16 @@ pub struct ReproReruns {
     pub original: Option<FinishedRun>,
     /// See [`ReproTest::unexercised`].
     pub unexercised: Vec<String>,
+    /// The variants that were run because no other run shows the recorded failure.
+    #[doc(hidden)]
+    pub variants: Recheck,
 }
 
 impl ReproReruns {
     /// Returns the run whose verdict replaces that of the repro's own run, if there is one.
     #[must_use]
     pub fn deciding_run(&self) -> Option<&FinishedRun> {
-        self.delayed_failure.as_ref().or(self.original.as_ref())
+        self.delayed_failure.as_ref().or(self.variants.failure.as_ref()).or(self.original.as_ref())
     }
 }
 
@@ -66,6 +75,18 @@ impl Repro {
             return false;
         };
         signature.strip_prefix(&violation.property).is_some_and(|rest| rest.starts_with('/'))
+    }
+}
+
+impl StoredRepro {
+    /// Returns true if `run` has the recorded signature, and the recorded cause if there is one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_symptom_of(&self, run: &FinishedRun) -> bool {
+        let Some(symptom) = run.symptom() else { return false };
+        let cause = symptom.cause.unwrap_or_default();
+        self.signature.as_deref().map(group_signature) == Some(&symptom.signature)
+            && self.cause.as_ref().is_none_or(|stored| is_same_cause(stored, &cause))
     }
 }
 
@@ -85,9 +106,9 @@ impl Executor<'_> {
     /// See [`Executor`].
     pub fn test_stored_repro(&mut self, repro: &StoredRepro) -> Result<ReproTest, PlanError> {
         let run = self.run_without_history(repro.plan.clone(), None)?;
-        let ReproReruns { delayed_failure, original, unexercised } =
+        let ReproReruns { delayed_failure, original, unexercised, variants } =
             self.recheck_repro(repro, &run.report.outcome, &mut |_| {})?;
-        Ok(ReproTest { run, delayed_failure, original, unexercised })
+        Ok(ReproTest { run, delayed_failure, original, unexercised, variants })
     }
 
     /// Does the rest of [`Executor::test_stored_repro`] for a caller that has already run the
@@ -96,6 +117,24 @@ impl Executor<'_> {
     /// # Errors
     /// See [`Executor`].
     pub fn recheck_repro(
+        &mut self,
+        repro: &StoredRepro,
+        outcome: &Outcome,
+        on_original: &mut dyn FnMut(&Plan),
+    ) -> Result<ReproReruns, PlanError> {
+        let mut reruns = self.rerun_changed_repro(repro, outcome, on_original)?;
+        // A variant must not stand in for a violation that the plan itself is expected to show.
+        if is_stale(repro, outcome)
+            && repro.plan.scenario.expect.is_none()
+            && !reruns.deciding_run().is_some_and(|run| repro.is_reproduced_by(run))
+        {
+            reruns.variants = verify::recheck(self, repro);
+        }
+        Ok(reruns)
+    }
+
+    /// Like [`Executor::recheck_repro`], but runs no variants.
+    pub(crate) fn rerun_changed_repro(
         &mut self,
         repro: &StoredRepro,
         outcome: &Outcome,
@@ -148,7 +187,7 @@ fn with_more_time(plan: &Plan) -> Plan {
 
 /// Applies the repro's configuration to the original plan, so that an edit of the file affects both
 /// runs. Keys that shrinking may have changed keep their original values.
-fn copy_config(subject: &dyn Subject, repro: &Plan, original: &mut Plan) {
+pub(crate) fn copy_config(subject: &dyn Subject, repro: &Plan, original: &mut Plan) {
     let (Some(from), Some(to)) = (repro.config.as_object(), original.config.as_object_mut()) else {
         return;
     };
@@ -160,7 +199,7 @@ fn copy_config(subject: &dyn Subject, repro: &Plan, original: &mut Plan) {
     }
 }
 
-fn is_unserved(report: &Report) -> bool {
+pub(crate) fn is_unserved(report: &Report) -> bool {
     report.outcome.stats.called > 0 && report.outcome.stats.ok == 0
 }
 
@@ -169,7 +208,11 @@ fn is_unserved(report: &Report) -> bool {
 /// A repro does not record which of its faults took effect. All did if the plan was shrunk, and all
 /// began if it was pinned. A plain copy of the original plan guarantees neither.
 /// `copied_from` is the original plan if `plan` is a plain or a pinned copy of it.
-fn describe_unexercised(report: &Report, plan: &Plan, copied_from: Option<&Plan>) -> Vec<String> {
+pub(crate) fn describe_unexercised(
+    report: &Report,
+    plan: &Plan,
+    copied_from: Option<&Plan>,
+) -> Vec<String> {
     let outcome = &report.outcome;
     let took_effect = |it: &Injection| it.skipped.is_none() && it.no_effect.is_none();
     let has_effect = outcome.strikes.iter().any(took_effect);

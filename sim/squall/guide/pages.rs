@@ -21,6 +21,7 @@ pages! {
             "read a failing test, print, use a debugger, keep a repro as a test"
         inspecting "inspecting": "stacks, variables and files of real programs at any event"
         shrinking "shrinking": "shrink and explain a failure"
+        verifying "verifying": "decide whether a change has fixed a failure, and bisect"
         replay "replay": "step through a run; reports and exports"
         determinism "determinism": "keep runs reproducible"
         sharing "sharing":

@@ -123,6 +123,30 @@ impl Programs {
         results.remove_output();
     }
 
+    /// Asserts that a failure is [fixed](crate::guide::verifying), with a confidence of 95%. The
+    /// path given to [`programs`] is a repro, or a directory of repros.
+    ///
+    /// ```no_run
+    /// squall::programs("scenarios/regressions").verify();
+    /// ```
+    ///
+    /// # Panics
+    /// Panics with the results of `squall verify` unless every failure is fixed.
+    pub fn verify(&self) {
+        let Programs { scenario: path, seeds, strategy, bound, crash_states, sets, .. } = self;
+        let has_search = strategy.is_some() || bound.is_some() || crash_states.is_some();
+        assert!(
+            seeds.is_none() && sets.is_empty() && !has_search,
+            "a repro determines the runs of `.verify`: omit seeds, settings and strategies"
+        );
+        // The verdict of a test must not depend on the speed of the host.
+        let options = ["verify", "--json", "--for=1000h", "--out"].map(OsString::from);
+        let results =
+            self.run_squall(&[&options[..], &[new_output_dir().into(), path.into()]].concat());
+        assert!(results.code == Some(0), "{}\n{}", path.display(), results.describe());
+        println!("{}", results.describe().trim_start());
+    }
+
     fn print_warning(&self, text: &str) {
         let line = format!("squall: {}: {text}\n", self.scenario.display());
         let _ = std::io::stderr().write_all(line.as_bytes());
@@ -136,6 +160,11 @@ impl Programs {
     fn run_regressions(&self, file: &RegressionFile) {
         for repro in file.load_repros().unwrap_or_else(|failure| panic!("{failure}")) {
             let results = self.run_squall(&["run".into(), repro.clone().into(), "--json".into()]);
+            for variants in results.records.iter().filter_map(|run| run.get("variants")) {
+                let (name, runs, passed) =
+                    (repro.display(), &variants["runs"], &variants["passed"]);
+                println!("{name}: the run has changed; {passed} of {runs} variants pass");
+            }
             let report = format!("{}\n{}", repro.display(), results.describe());
             assert!(matches!(results.code, Some(0 | 2)), "{report}");
             if results.code == Some(2) {
@@ -250,6 +279,9 @@ impl Results {
         let mut lines = vec![self.stderr.trim_end().to_string()];
         let failed = self.records.iter().filter(|run| run["kind"] == "run" && run["exit"] != 0);
         for run in failed.take(MAX_LISTED_RUNS) {
+            // A stale repro passes itself, and has the verdict of one of its reruns.
+            let reruns = [&run["delayed"], &run["variants"]["failure"], &run["original"]];
+            let run = reruns.into_iter().find(|rerun| !rerun.is_null()).unwrap_or(run);
             let violation = &run["violation"];
             let mut warnings = run["warnings"].as_array().into_iter().flatten();
             let denied = warnings.find(|warning| warning["denied"] == true);
@@ -269,6 +301,10 @@ impl Results {
         for group in self.records.iter().filter(|record| record["kind"] == "group") {
             let (signature, sentence) = (text(&group["signature"]), text(&group["sentence"]));
             lines.push(format!("{signature}: {sentence}\n  again: {}", text(&group["again"])));
+        }
+        for result in self.records.iter().filter(|record| record["kind"] == "verify") {
+            lines.push(format!("{}: {}", text(&result["repro"]), text(&result["sentence"])));
+            lines.extend(result["again"].as_str().map(|again| format!("  again: {again}")));
         }
         lines.extend(self.gaps());
         lines.join("\n")

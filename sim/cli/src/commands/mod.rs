@@ -21,4 +21,5 @@ pub(crate) mod run;
 pub(crate) mod schema;
 pub(crate) mod shrink;
 pub(crate) mod sweep;
+pub(crate) mod verify;
 pub(crate) mod worker;

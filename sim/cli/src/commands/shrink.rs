@@ -8,6 +8,7 @@ use crate::host::exit::{CliError, Exit};
 use crate::ops::determinism::Cause;
 use crate::ops::failing_run::{FailingRun, load_failing_run};
 use crate::ops::limits::SearchLimits;
+use crate::ops::measuring::Measurement;
 use crate::ops::repro_file;
 use crate::ops::repro_file::run_file_stem;
 use crate::ops::shrinking::shrink_with_progress;
@@ -79,25 +80,11 @@ pub(crate) fn shrink(
         }
         return Ok(Exit::Nondeterministic);
     }
-    repro_file::write(&path, &StoredRepro::new(repro, true))?;
+    let repro = StoredRepro::new(repro, true);
+    repro_file::write(&path, &repro)?;
     let wall_ns = u64::try_from(wall.as_nanos()).unwrap_or(u64::MAX);
     if options.json {
-        let object = json!({
-            "version": 1,
-            "kind": "shrink",
-            "signature": shrunk.signature,
-            "fingerprint": shrunk.fingerprints.1,
-            "before": shrunk.before,
-            "after": shrunk.after,
-            "runs": shrunk.runs,
-            "wall_ns": wall_ns,
-            "complete": shrunk.ended == StopReason::Complete,
-            "smaller": outcome.is_smaller(),
-            "obstacles": outcome.obstacles,
-            "changed": shrunk.changed,
-            "repro": path,
-        });
-        console.print_line(&object.to_string())?;
+        console.print_line(&result_to_json(&outcome, wall_ns, &path).to_string())?;
     } else {
         for line in format_result(&outcome, wall_ns, console.paint) {
             console.print_line(&line)?;
@@ -109,7 +96,29 @@ pub(crate) fn shrink(
     }
     console.flush()?;
     console.eprint_line(&format!("repro written to {path}"));
+    let (stop, handler_timeout) = (&limits.stop_condition(console), limits.handler_timeout);
+    Measurement { earlier_runs: shrunk.runs, stop, handler_timeout, exit: Exit::Fine }
+        .add_to_file(subject, (&path, repro), None, console)?;
     Ok(if (console.interrupted)() { Exit::Interrupted } else { Exit::Fine })
+}
+
+fn result_to_json(outcome: &ShrinkOutcome, wall_ns: u64, path: &str) -> serde_json::Value {
+    let shrunk = &outcome.result;
+    json!({
+        "version": 1,
+        "kind": "shrink",
+        "signature": shrunk.signature,
+        "fingerprint": shrunk.fingerprints.1,
+        "before": shrunk.before,
+        "after": shrunk.after,
+        "runs": shrunk.runs,
+        "wall_ns": wall_ns,
+        "complete": shrunk.ended == StopReason::Complete,
+        "smaller": outcome.is_smaller(),
+        "obstacles": outcome.obstacles,
+        "changed": shrunk.changed,
+        "repro": path,
+    })
 }
 
 /// Formats the suggested `run`, `replay` and `explain` commands for a repro.

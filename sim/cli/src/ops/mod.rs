@@ -8,6 +8,7 @@ pub(crate) mod inputs;
 pub(crate) mod inspection;
 pub(crate) mod limits;
 mod load_progress;
+pub(crate) mod measuring;
 pub(crate) mod recording;
 pub(crate) mod repro_file;
 pub(crate) mod run_progress;

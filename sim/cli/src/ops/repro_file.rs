@@ -176,6 +176,8 @@ pub(crate) fn find_substitute(
     let Origin { scenario, seed, .. } = &repro.origin;
     let (description, is_shrunk) = if reruns.delayed_failure.is_some() {
         ("a longer run, which fails".to_string(), repro.is_shrunk(Some(executor.subject())))
+    } else if reruns.variants.failure.is_some() {
+        ("a variant, which fails".to_string(), reruns.variants.is_shrunk)
     } else {
         (format!("the original run, seed {seed} of {scenario}"), false)
     };

@@ -28,6 +28,10 @@ impl<'a> WorkerPool<'a> {
         WorkerPool { subject, clock, threads: watchdogs.len(), watchdogs: Mutex::new(watchdogs) }
     }
 
+    pub(crate) fn threads(&self) -> usize {
+        self.threads
+    }
+
     /// Runs the plans and returns their results in the same order.
     pub fn run(&self, plans: &[Plan]) -> Vec<Result<FinishedRun, PlanError>> {
         self.run_until(plans, &|| false)

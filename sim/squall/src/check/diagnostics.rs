@@ -14,7 +14,7 @@ use squall_explore::repro::{Origin, StoredRepro};
 use squall_explore::shrink::{ShrinkLimits, Size, shrink_with_obstacles};
 use squall_explore::story::{FirstEvents, StoryBuilder, WIDTH};
 use squall_explore::text::{shell_quote_path, wrap_list};
-use squall_explore::{Executor, FinishedRun, files, panics};
+use squall_explore::{Executor, FinishedRun, files, panics, verify};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -78,6 +78,7 @@ pub(super) fn collect_repro_diagnostics(
     let mut collector = DiagnosticsCollector {
         executor: runs::new_executor(subject),
         diagnostics: Diagnostics::default(),
+        shrink_runs: 0,
     };
     collector.add_row("once", environment::once_command(&path.to_string_lossy()));
     collector.add_row("repro", path.display().to_string());
@@ -102,6 +103,7 @@ fn shrink_and_write_diagnostics(
     let mut collector = DiagnosticsCollector {
         executor: runs::new_executor(subject),
         diagnostics: Diagnostics::default(),
+        shrink_runs: 0,
     };
     let shrunk = match find_violation(&run.report) {
         Some(_) => collector.shrink_plan(&run.plan),
@@ -127,6 +129,7 @@ fn shrink_and_write_diagnostics(
 struct DiagnosticsCollector<'a> {
     executor: Executor<'a>,
     diagnostics: Diagnostics,
+    shrink_runs: u64,
 }
 
 impl DiagnosticsCollector<'_> {
@@ -143,6 +146,7 @@ impl DiagnosticsCollector<'_> {
         let outcome =
             shrink_with_obstacles(subject, plan, limits, &mut run, &mut |_, _, _| {}).ok()?;
         let (obstacles, shrunk) = (outcome.notable_obstacles(), outcome.result);
+        self.shrink_runs = shrunk.runs;
         let report = run(&shrunk.plan, None).ok()?.report;
         let message = find_violation(&report)?.sentence.clone();
         let (before, after) =
@@ -206,7 +210,13 @@ impl DiagnosticsCollector<'_> {
     ) -> Result<(), String> {
         let repro = self.executor.record_repro(plan.clone(), origin);
         let repro = repro.map_err(|error| error.to_string())?;
-        files::write(path, StoredRepro::new(repro, is_shrunk).to_json())
+        let mut repro = StoredRepro::new(repro, is_shrunk);
+        if let Ok(run) = self.executor.run_without_history(plan.clone(), None)
+            && repro.has_symptom_of(&run)
+        {
+            verify::measure(&mut self.executor, &mut repro, &run, self.shrink_runs, &|| false);
+        }
+        files::write(path, repro.to_json())
     }
 
     /// Reruns the plan to build the failure excerpt. Also writes the trace if a path is given.

@@ -6,6 +6,7 @@ use squall_engine::subject::Subject;
 use squall_explore::FinishedRun;
 use squall_explore::repro::StoredRepro;
 use squall_explore::repro_test::ReproTest;
+use squall_explore::verify::{FailedRun, Verdict, verify};
 use std::path::{Path, PathBuf};
 
 pub(super) const EXTENSION: &str = ".json";
@@ -58,14 +59,45 @@ impl Check {
     ///
     /// Once the protocol has changed, the repro may pass although the bug is still present. So
     /// [`holds`](Check::holds) then also runs it with more time, and runs the seed that it was
-    /// shrunk from. The test fails if a fault, message or operation of the repro no longer occurs,
-    /// unless you add `.allow("stale-repro")`.
+    /// shrunk from and up to 60 variants. The test fails if a fault, message or operation of the
+    /// repro no longer occurs, unless you add `.allow("stale-repro")`.
     ///
     /// The file determines the whole run, so the test fails if it also sets a scenario, a name,
     /// settings, seeds or a regressions directory. `SQUALL_SEED` and `SQUALL_SEEDS` are ignored.
     pub fn repro(mut self, path: impl Into<PathBuf>) -> Check {
         self.repros.push(path.into());
         self
+    }
+
+    /// Asserts that the failure of the [`repro`](Check::repro) is [fixed](crate::guide::verifying),
+    /// with a confidence of 95%.
+    ///
+    /// ```no_run
+    /// # use squall::example::Copies;
+    /// squall::check::<Copies>().repro("regressions/stale-read.json").verify();
+    /// ```
+    ///
+    /// # Panics
+    /// Panics if a variant of the repro fails or is undecided, if too many are vacuous, or if the
+    /// repro has no failure rate.
+    #[track_caller]
+    pub fn verify(self) {
+        if let Err(failure) = self.try_verify() {
+            panic!("{failure}");
+        }
+    }
+
+    fn try_verify(&self) -> Result<(), Failure> {
+        if let Some(single) = super::SingleRun::from_environment()? {
+            return single.assert(self, None).map(drop);
+        }
+        if !self.allowed.is_empty() {
+            return Err(Failure::from_message("`.verify` uses the repro's checks: omit `.allow`"));
+        }
+        match self.load_repro()? {
+            Some(repro) if repro.signature.is_some() => ReproCheck { check: self, repro }.verify(),
+            _ => Err(Failure::from_message("`.verify` needs the `.repro` of a failure")),
+        }
     }
 
     /// Reads and validates the check's repro, if it has one.
@@ -123,6 +155,16 @@ impl ReproCheck<'_> {
             let note = "the repro has changed and passes, but the run it was shrunk from fails";
             return Err(self.report_related_run(run, failure, note));
         }
+        let variants = &test.variants;
+        if let Some(run) = &variants.failure {
+            let note =
+                format!("the repro has changed and passes, but variant {} fails", variants.runs);
+            return Err(self.report_related_run(run, Failure::from_failed_run(run), &note));
+        }
+        if variants.runs > 0 {
+            // This output is visible with `cargo test -- --nocapture`.
+            println!("{}: the run has changed; {}", self.name(), variants.describe_passes());
+        }
         if test.unexercised.is_empty() || allowed.iter().any(|name| name == STALE_REPRO) {
             return Ok(());
         }
@@ -134,6 +176,30 @@ impl ReproCheck<'_> {
         );
         let failure = Failure::from_message(headline).with_lines(test.unexercised.clone());
         Err(self.report_stored_run(&test.run, failure.with_lines([advice])))
+    }
+
+    fn verify(&self) -> Result<(), Failure> {
+        let (subject, name) = (self.check.subject, self.name());
+        if self.check.rerun_every > 0 {
+            runs::check_determinism(subject, &self.run_stored_plan()?)
+                .map_err(Failure::without_seed_in_rerun_command)?;
+        }
+        let pool = runs::new_pool(subject, environment::job_count()?);
+        let result = verify(&mut runs::new_executor(subject), &pool, &self.repro, &mut |_| false)
+            .map_err(|error| Failure::from_message(format!("{name}: {error}")))?;
+        let sentence = result.describe();
+        if let Some(FailedRun { run, .. }) = &result.failure {
+            return Err(self.report_related_run(run, Failure::from_failed_run(run), &sentence));
+        }
+        if result.verdict == Verdict::Fixed {
+            println!("{name}: fixed: {sentence}");
+            return Ok(());
+        }
+        let advice = (result.verdict == Verdict::Unmeasured).then(|| {
+            let program = environment::cli_command();
+            format!("on a build that has the bug, run: {program} verify --measure {name}")
+        });
+        Err(Failure::from_message(format!("{name}: unknown: {sentence}")).with_lines(advice))
     }
 
     pub(super) fn finds(&self, property: &str) -> Result<Vec<u64>, Failure> {

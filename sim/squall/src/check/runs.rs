@@ -20,8 +20,7 @@ pub(super) fn run_seeds(
     jobs: usize,
     mut on_run: impl FnMut(FinishedRun) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let watchdogs = std::iter::repeat_with(create_abort_on_hang_watchdog).take(jobs).collect();
-    let pool = WorkerPool::new(planner.subject(), &|| Duration::ZERO, watchdogs);
+    let pool = new_pool(planner.subject(), jobs);
     for batch in seeds.chunks(if jobs == 1 { 1 } else { jobs * SEEDS_PER_JOB }) {
         let plans = batch.iter().map(|seed| planner.plan(*seed).map_err(Failure::invalid_scenario));
         let plans = plans.collect::<Result<Vec<Plan>, Failure>>()?;
@@ -52,6 +51,11 @@ pub(super) fn check_determinism(subject: &dyn Subject, run: &FinishedRun) -> Res
 
 pub(super) fn plan_failure(seed: u64, error: &PlanError) -> Failure {
     Failure::from_message(format!("seed {seed}: {error}"))
+}
+
+pub(super) fn new_pool(subject: &dyn Subject, jobs: usize) -> WorkerPool<'_> {
+    let watchdogs = std::iter::repeat_with(create_abort_on_hang_watchdog).take(jobs).collect();
+    WorkerPool::new(subject, &|| Duration::ZERO, watchdogs)
 }
 
 pub(super) fn new_executor(subject: &dyn Subject) -> Executor<'_> {

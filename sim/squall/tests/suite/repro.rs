@@ -4,6 +4,7 @@
 use crate::printing::*;
 use squall::Check;
 use squall::example::Copies;
+use squall_explore::repro::{FailureRate, Family, StoredRepro};
 use std::fs;
 
 /// Records a shrunk repro, and returns the path of a copy with `edit` applied to its text.
@@ -36,6 +37,59 @@ fn repro_fails_until_the_bug_is_fixed() {
     repro_check::<FIXED_AND_SLOW>(&path).holds();
     let message = panic_message(|| drop(repro_check::<FIXED>(&path).finds("linearizable")));
     assert_contains(&message, &["expected linearizable to be violated"]);
+}
+
+#[test]
+fn verify_accepts_only_real_fixes() {
+    let path = record_repro(|text| text);
+    repro_check::<FIXED>(&path).verify();
+    let mut unmeasured = StoredRepro::parse(&fs::read_to_string(&path).unwrap()).unwrap();
+    unmeasured.variants = None;
+    let old = path.replace(".json", "-old.json");
+    fs::write(&old, unmeasured.to_json()).expect("the directory is writable");
+    for (check, want) in [
+        (repro_check::<SLOW>(&path), "has the recorded failure"),
+        (repro_check::<MUTE>(&path), "but they are vacuous"),
+        (repro_check::<FIXED>(&old), "the repro has no failure rate"),
+        (crash_check::<FIXED>(), "needs the `.repro` of a failure"),
+    ] {
+        assert_contains(&panic_message(|| check.verify()), &[want]);
+    }
+}
+
+#[test]
+fn variant_decides_if_the_original_run_cannot_be_repeated() {
+    // The scenario generates no fault of this name, and the protocol has no leader to crash.
+    let path = record_repro(|text| {
+        text.replace("chaos-crash", "added").replace("\"nodes\": \"n1\"", "\"nodes\": \"leader\"")
+    });
+    let message = panic_message(|| repro_check::<LEADERLESS>(&path).holds());
+    assert_contains(&message, &["linearizable violated", "passes, but variant 3 fails"]);
+}
+
+/// Computes the exact probability that the bound exceeds the true rate after any of 80 runs.
+#[test]
+fn failure_rate_bound_holds_under_any_stopping_rule() {
+    let measured = |failing, runs| FailureRate::new(Family::Fresh, failing, runs);
+    for rate in [0.02, 0.1, 0.5] {
+        // The probability of each number of failures, on the paths without a wrong bound so far.
+        let mut paths = vec![1.0];
+        for runs in 1..=80 {
+            paths.push(0.0);
+            for failing in (0..paths.len()).rev() {
+                let one_fewer = if failing > 0 { paths[failing - 1] } else { 0.0 };
+                paths[failing] = paths[failing] * (1.0 - rate) + one_fewer * rate;
+                if measured(failing as u32, runs).is_some_and(|it| it.at_least > rate) {
+                    paths.truncate(failing);
+                }
+            }
+        }
+        let risk = 1.0 - paths.iter().sum::<f64>();
+        assert!((0.002..=0.04).contains(&risk), "{rate}: {risk}");
+    }
+    // 11 * 0.57^10 is just below 4%, and 0.43^6 is the first power below 1%.
+    assert_eq!(measured(10, 10).map(|it| (it.at_least, it.required_passes())), Some((0.57, 6)));
+    assert_eq!((measured(0, 10), measured(1, 100), measured(11, 10)), (None, None, None));
 }
 
 #[test]

@@ -46,6 +46,7 @@ mod separate;
 mod sites;
 mod snapshots;
 mod startup;
+mod verify;
 mod workloads;
 
 use libtest_mimic::{Arguments, Trial};
@@ -88,6 +89,7 @@ const MODULES: &[&[Test]] = &[
     sites::TESTS,
     snapshots::TESTS,
     startup::TESTS,
+    verify::TESTS,
     workloads::TESTS,
 ];
 

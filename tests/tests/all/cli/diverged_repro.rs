@@ -92,7 +92,7 @@ fn json_output_includes_original_run() {
 }
 
 #[test]
-fn passing_repro_reports_whether_fix_is_confirmed() {
+fn passing_repro_is_not_presented_as_a_fix() {
     let dir = TempDir::new("strayed-passes");
     let stdout_of = |path: String| {
         let output = run_squall(&format!("run {path}"));
@@ -100,7 +100,8 @@ fn passing_repro_reports_whether_fix_is_confirmed() {
         output.out.split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let both = stdout_of(write_diverged_repro(&dir, remove_bug));
-    assert!(both.contains("The violation no longer occurs: not in the original run"), "{both}");
+    assert!(both.contains("this does not show that the bug is gone."), "{both}");
+    assert!(both.contains("60 of 60 variants pass, and none has the recorded failure"), "{both}");
     let without_origin = stdout_of(write_diverged_repro(&dir, remove_origin));
     assert!(
         without_origin.contains("this does not show that the bug is gone."),

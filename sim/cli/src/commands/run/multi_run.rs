@@ -171,7 +171,7 @@ pub(super) fn run_repros(
             stale.iter().for_each(|stale| stale.add_to_json(&mut object));
             object.to_string()
         } else {
-            let prefix = stale.as_ref().map_or("", StaleRepro::verdict_prefix);
+            let prefix = stale.as_ref().map(StaleRepro::verdict_prefix).unwrap_or_default();
             let indent = width + 2 + prefix.chars().count();
             format!("  {path:<width$}  {prefix}{}", format_run_line(run, indent, console.paint))
         };

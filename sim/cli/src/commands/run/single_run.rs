@@ -14,6 +14,7 @@ use crate::host::console::{Console, ignore_broken_pipe};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::determinism::Cause;
 use crate::ops::inputs::SelectedScenario;
+use crate::ops::measuring::Measurement;
 use crate::ops::run_progress::{RunProgress, show_on_stderr};
 use crate::ops::{determinism, repro_file};
 use crate::output::event_log::EventLog;
@@ -174,12 +175,8 @@ fn run_plan(
             .iter()
             .for_each(|line| console.eprint_line(&format!("squall: {}: {line}", case.name)));
     }
-    if let Some(path) = &options.pin {
-        let repro = finished.to_pinned_repro(executor, case.origin.clone())?;
-        repro_file::write(path, &StoredRepro::new(repro, case.is_shrunk))?;
-        console.flush()?;
-        console.eprint_line(&format!("repro written to {path}"));
-    }
+    let pinned = options.pin.as_ref().map(|path| pin(case, finished, path, executor, console));
+    let pinned = pinned.transpose()?;
     if let (Some(trace), Some(path)) = (trace, &options.trace) {
         trace.finish(&run.report)?;
         console.flush()?;
@@ -187,7 +184,28 @@ fn run_plan(
     }
     let stopped = breakpoint.map_or(Ok(()), Breakpoint::finish);
     stopped.map_err(|error| CliError::Usage(format!("--break: {error}")))?;
+    if let Some(pinned) = pinned {
+        let (stop, handler_timeout) = (&|| options.runs_once(), options.handler_timeout()?);
+        let measurement = Measurement { earlier_runs: 1, stop, handler_timeout, exit };
+        measurement.add_to_file(case.subject, pinned, Some(&run), console)?;
+    }
     Ok(exit)
+}
+
+/// Writes the repro for `--pin`, and returns its path and contents.
+fn pin<'p>(
+    case: &RunCase<'_>,
+    finished: ReplayableRun<'_>,
+    path: &'p str,
+    executor: &mut Executor<'_>,
+    console: &mut Console<'_>,
+) -> Result<(&'p str, StoredRepro), CliError> {
+    let repro = finished.to_pinned_repro(executor, case.origin.clone())?;
+    let repro = StoredRepro::new(repro, case.is_shrunk);
+    repro_file::write(path, &repro)?;
+    console.flush()?;
+    console.eprint_line(&format!("repro written to {path}"));
+    Ok((path, repro))
 }
 
 /// Executes the requested run. Unlike reruns, it prints its events and shows progress.
@@ -273,7 +291,7 @@ fn print_verdict(
 ) -> Result<Exit, CliError> {
     let RunCase { name, subject, rerun_command, replay_command, .. } = case;
     let this_run = finished.run;
-    let is_shrunk = case.is_shrunk && !stale.is_some_and(StaleRepro::has_original_run);
+    let is_shrunk = case.is_shrunk && !stale.is_some_and(StaleRepro::is_decided_by_unshrunk_run);
     let rerun = stale.and_then(StaleRepro::deciding_run);
     let decisive = rerun.map_or(finished, |run| ReplayableRun { run, capture: None });
     let run = decisive.run;
@@ -289,7 +307,7 @@ fn print_verdict(
         object["exit"] = exit.code().into();
         console.print_line(&object.to_string())?;
     } else {
-        let note = stale.map(|stale| stale.verdict_note(name, this_run));
+        let note = stale.map(|stale| stale.verdict_note(name, this_run, &console.program));
         let logs = decisive.summarize_logs(*subject);
         let page = VerdictInput {
             subject: *subject,

@@ -5,6 +5,7 @@
 use super::multi_run::verdict_label;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::repro_file;
+use crate::output::formatting::shell_quote_path;
 use crate::output::json;
 use serde_json::Value;
 use squall_engine::plan::Plan;
@@ -48,8 +49,9 @@ impl<'a> StaleRepro<'a> {
         is_stale.then(|| StaleRepro { repro, reruns: ReproReruns::default() })
     }
 
-    pub(super) fn has_original_run(&self) -> bool {
-        self.reruns.original.is_some()
+    pub(super) fn is_decided_by_unshrunk_run(&self) -> bool {
+        let ReproReruns { original, variants, .. } = &self.reruns;
+        if variants.failure.is_some() { !variants.is_shrunk } else { original.is_some() }
     }
 
     /// Returns the run whose verdict replaces that of the repro's own run, if there is one.
@@ -59,34 +61,55 @@ impl<'a> StaleRepro<'a> {
 
     /// Returns the note printed with the verdict, which explains how the repro's run relates to the
     /// deciding run.
-    pub(super) fn verdict_note(&self, name: &str, repro_run: &FinishedRun) -> String {
+    pub(super) fn verdict_note(
+        &self,
+        name: &str,
+        repro_run: &FinishedRun,
+        program: &str,
+    ) -> String {
         if self.reruns.delayed_failure.is_some() {
             return format!(
                 "(The run in {name} ends too early for this code: the violation now comes later.)"
             );
         }
-        match &self.reruns.original {
-            None => "This run has changed since it was recorded, so this does not show that the \
-                     bug is gone."
-                .to_string(),
-            Some(run) if matches!(run.report.outcome.ending, Ending::Passed) => {
-                format!("The violation no longer occurs: not in the original run, nor in {name}.")
-            }
-            Some(_) => {
-                let (label, _) = verdict_label(repro_run.judgement);
-                format!("({label}: the run in {name}, which has changed since it was recorded)")
-            }
+        let ReproReruns { original, variants, .. } = &self.reruns;
+        if let Some(run) = &variants.failure {
+            return format!(
+                "(The run in {name} has changed and passes. This is its variant {}, with seed {}.)",
+                variants.runs, run.plan.seed
+            );
         }
+        if original.as_ref().is_some_and(|run| run.report.outcome.ending != Ending::Passed) {
+            let (label, _) = verdict_label(repro_run.judgement);
+            return format!(
+                "({label}: the run in {name}, which has changed since it was recorded)"
+            );
+        }
+        let mut note = "The repro's run has changed since it was recorded, so this does not show \
+                        that the bug is gone."
+            .to_string();
+        if variants.runs > 0 {
+            note += &format!(" {}.", variants.describe_passes());
+        }
+        format!("{note} For a verdict, run `{program} verify {}`.", shell_quote_path(name))
     }
 
     /// Returns the text that precedes the verdict in a list of repros.
-    pub(super) fn verdict_prefix(&self) -> &'static str {
-        if self.reruns.delayed_failure.is_some() {
+    pub(super) fn verdict_prefix(&self) -> String {
+        let ReproReruns { delayed_failure, original, variants, .. } = &self.reruns;
+        let run = if delayed_failure.is_some() {
             "longer run "
-        } else if self.has_original_run() {
+        } else if original.is_some() {
             "original run "
         } else {
             "no longer the run that failed: "
+        };
+        if variants.failure.is_some() {
+            format!("variant {} ", variants.runs)
+        } else if variants.runs > 0 {
+            format!("unverified, {} of {} variants pass; {run}", variants.passed, variants.runs)
+        } else {
+            run.to_string()
         }
     }
 
@@ -105,6 +128,12 @@ impl<'a> StaleRepro<'a> {
         };
         object["delayed"] = to_json(&self.reruns.delayed_failure);
         object["original"] = to_json(&self.reruns.original);
+        let variants = &self.reruns.variants;
+        object["variants"] = serde_json::json!({
+            "runs": variants.runs,
+            "passed": variants.passed,
+            "failure": to_json(&variants.failure),
+        });
         object["unexercised"] = self.reruns.unexercised.clone().into();
         if let Some(run) = self.deciding_run() {
             object["exit"] = Exit::of_run(run).code().into();

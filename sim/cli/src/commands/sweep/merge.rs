@@ -49,6 +49,7 @@ pub(crate) fn merge(
         rechecked.recheck_shard(catalogue, shard_result, &host)?;
     }
     let finalizer = Finalizer { catalogue, host: &host, jobs, mode };
+    let deadline = super::measuring::deadline(mode, console);
     let finished = finalizer.finalize(&group_findings(&rechecked), console)?;
     (merged.groups, merged.unshrunk) = (finished.groups, finished.unshrunk);
     let problems = describe_incomplete_shards(&shard_results, &merged.shards);
@@ -90,6 +91,7 @@ pub(crate) fn merge(
         cause.report_divergence(console);
         return Ok(exit.max_severity(Exit::Nondeterministic));
     }
+    super::measuring::measure_failures(catalogue, &merged, &failures, (&host, deadline), console)?;
     Ok(exit)
 }
 

@@ -8,6 +8,7 @@ mod exhaustive;
 mod github;
 mod host;
 mod junit;
+mod measuring;
 mod merge;
 mod output;
 mod progress;
@@ -103,6 +104,7 @@ pub(crate) fn sweep(
 
     let state = if (host.interrupted)() { SweepStatus::Interrupted } else { SweepStatus::Finished };
     let finalizer = Finalizer { catalogue, host: &host, jobs, mode: settings.shrink_mode(shard) };
+    let deadline = measuring::deadline(finalizer.mode, console);
     let mut finished = finalizer.finalize(&progress.findings, console)?;
     let (obstacles, faults) = (take(&mut finished.obstacles), take(&mut finished.faults));
     let variants = take(&mut finished.variants);
@@ -133,8 +135,7 @@ pub(crate) fn sweep(
         cause.report_divergence(console);
         return Ok(Exit::Nondeterministic);
     }
-    let is_interrupted = state == SweepStatus::Interrupted;
-    Ok(if is_interrupted { Exit::Interrupted } else { output::sweep_exit_code(&summary) })
+    measuring::measure_failures(catalogue, &summary, &failures, (&host, deadline), console)
 }
 
 fn read_known_failures(options: &SweepArgs) -> Result<KnownFailures, CliError> {

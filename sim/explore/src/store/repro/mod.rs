@@ -2,10 +2,14 @@
 //! it, even after the code has changed.
 
 mod origin;
+mod rate;
 mod stored;
 mod validate;
 
 pub use origin::{is_stale, original_plan, planner_from_origin, regenerate_plan};
+pub(crate) use rate::MEASURED_RUNS_MAX;
+#[doc(hidden)]
+pub use rate::{FailureRate, Family};
 pub use stored::StoredRepro;
 
 use crate::store::json::JsonPath;
@@ -311,7 +315,8 @@ mod tests {
         check(
             "{\"version\": 2,\n \"squal\": 1}",
             "not a repro: unknown field `squal`, expected one of `version`, `squall`, `signature`, \
-             `sentence`, `digest`, `plan`, `origin`, `shrunk`, `trail` at line 2 column 8",
+             `sentence`, `digest`, `plan`, `origin`, `shrunk`, `cause`, `variants`, `trail` \
+             at line 2 column 8",
         );
     }
 }

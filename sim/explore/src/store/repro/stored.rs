@@ -3,7 +3,9 @@
 //! Users can construct a [`Repro`], so it cannot gain fields. Newer keys of the file are fields of
 //! [`StoredRepro`].
 
-use super::{DigestTrail, Origin, REPRO_VERSION, Repro, ReproError, regenerate_plan, validate};
+use super::{
+    DigestTrail, FailureRate, Origin, REPRO_VERSION, Repro, ReproError, regenerate_plan, validate,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -23,13 +25,19 @@ pub struct StoredRepro {
     /// Where the files of real programs were found when the repro was opened. This is not stored.
     #[doc(hidden)]
     pub notes: Vec<String>,
+    /// The [cause](crate::Symptom::cause) of the violation, if it has one and the file stores it.
+    #[doc(hidden)]
+    pub cause: Option<String>,
+    /// How often variants of the plan failed, if that was measured.
+    #[doc(hidden)]
+    pub variants: Option<FailureRate>,
 }
 
 impl StoredRepro {
     /// Creates the contents of a file that says whether its plan is the result of shrinking.
     #[must_use]
     pub fn new(repro: Repro, is_shrunk: bool) -> StoredRepro {
-        StoredRepro { repro, shrunk: Some(is_shrunk), notes: Vec::new() }
+        StoredRepro { shrunk: Some(is_shrunk), ..repro.into() }
     }
 
     /// Parses a repro file. Does not validate the plan against its protocol; see [`Repro::check`].
@@ -54,7 +62,12 @@ impl StoredRepro {
         }
         let fields: ReproFields = serde_json::from_str(text)
             .map_err(|error| ReproError::from_json_error("not a repro", &error))?;
-        let stored = StoredRepro { shrunk: fields.shrunk, repro: fields.into(), notes: Vec::new() };
+        let (cause, variants) = (fields.cause.clone(), fields.variants.clone());
+        if variants.as_ref().is_some_and(|rate| !rate.is_valid()) {
+            let message = "variants: `at_least` does not follow from `failing` and `runs`";
+            return Err(ReproError::at_key("variants", text, message.to_string()));
+        }
+        let stored = StoredRepro { shrunk: fields.shrunk, cause, variants, ..Repro::from(fields).into() };
         validate::check_fields(&stored.repro).map_err(|invalid| ReproError {
             place: Some(invalid.path.locate(text)),
             message: invalid.message,
@@ -65,7 +78,12 @@ impl StoredRepro {
     /// Serializes the file as pretty-printed JSON with a trailing newline.
     #[must_use]
     pub fn to_json(&self) -> String {
-        let fields = ReproFields { shrunk: self.shrunk, ..self.repro.clone().into() };
+        let fields = ReproFields {
+            shrunk: self.shrunk,
+            cause: self.cause.clone(),
+            variants: self.variants.clone(),
+            ..self.repro.clone().into()
+        };
         crate::pretty(&fields) + "\n"
     }
 
@@ -91,7 +109,7 @@ impl StoredRepro {
 
 impl From<Repro> for StoredRepro {
     fn from(repro: Repro) -> StoredRepro {
-        StoredRepro { repro, shrunk: None, notes: Vec::new() }
+        StoredRepro { repro, shrunk: None, cause: None, variants: None, notes: Vec::new() }
     }
 }
 
@@ -127,6 +145,12 @@ pub(super) struct ReproFields {
     /// Whether the plan is the result of shrinking. If absent, this is inferred from the plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     shrunk: Option<bool>,
+    /// What distinguishes the violation from others with its signature, such as an assertion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cause: Option<String>,
+    /// How often variants of the plan failed, for `squall verify`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    variants: Option<FailureRate>,
     /// Intermediate digests, used to locate the event at which a rerun diverges.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     trail: Option<DigestTrail>,
@@ -145,6 +169,8 @@ impl From<Repro> for ReproFields {
             origin,
             trail,
             shrunk: None,
+            cause: None,
+            variants: None,
         }
     }
 }

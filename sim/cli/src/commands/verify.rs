@@ -1,0 +1,279 @@
+//! `squall verify`: decides whether the failures of repros are fixed in the current build.
+
+use crate::catalogue::Catalogue;
+use crate::host::console::{Console, create_hang_watchdog};
+use crate::host::exit::{CliError, Exit};
+use crate::ops::limits::job_count;
+use crate::ops::measuring::format_measure_command;
+use crate::ops::{inputs, repro_file};
+use crate::options::{LimitArgs, heading};
+use crate::output::formatting::{format_count, shell_quote_path};
+use serde_json::{Value, json};
+use squall_engine::subject::Subject;
+use squall_explore::repro::{FailureRate, StoredRepro};
+use squall_explore::verify::{self, FailedRun, Verdict, Verification};
+use squall_explore::{Executor, WorkerPool, files};
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+/// More parallel runs than this would mostly be discarded.
+const JOBS_MAX: usize = 64;
+/// The key of `plan.config` that identifies the build of real programs.
+const CHECKSUMS_KEY: &str = "checksums";
+
+/// Arguments of `squall verify`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(crate) struct VerifyArgs {
+    /// Repros, or directories of repros such as the results of a sweep.
+    #[arg(value_name = "REPRO|DIR", required = true)]
+    paths: Vec<String>,
+    /// Store in each repro how often its variants fail. Use this on a build that has the bug.
+    #[arg(long, conflicts_with_all = ["out", "jobs"], help_heading = heading::ANALYSIS)]
+    measure: bool,
+    /// Stop starting the variants of a repro after this long.
+    #[arg(long = "for", value_name = "TIME", default_value = "10m")]
+    #[arg(help_heading = heading::EXECUTION)]
+    time_limit: String,
+    /// The number of parallel runs; by default one per core. Does not affect the result.
+    #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
+    jobs: Option<usize>,
+    #[command(flatten)]
+    pub(crate) limit: LimitArgs,
+    /// Write the repros of runs that fail to this directory.
+    #[arg(long, value_name = "DIR", default_value = "squall-out/verify")]
+    #[arg(help_heading = heading::OUTPUT)]
+    out: String,
+    /// Print JSON: one line per repro.
+    #[arg(long, help_heading = heading::OUTPUT)]
+    pub(crate) json: bool,
+}
+
+const AFTER: &str = "\
+Exit codes:
+  0  fixed, with a confidence of 95%; with --measure, a rate was stored
+  1  still fails, or fails differently
+  4  unknown: no failure rate, too little time, or vacuous or undecided variants
+
+`squall help guide verifying` explains the variants, and has a script for `git bisect run`.";
+
+pub(crate) fn verify(
+    catalogue: &Catalogue,
+    options: &VerifyArgs,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let time_limit = inputs::parse_duration("--for", &options.time_limit)?;
+    let (timeout, jobs) = (options.limit.parse_handler_timeout()?, job_count(options.jobs)?);
+    let mut paths = Vec::new();
+    for path in &options.paths {
+        paths.extend(if Path::new(path).is_dir() {
+            list_repros(path)?
+        } else {
+            vec![path.clone()]
+        });
+    }
+    // An invalid file is reported before anything runs.
+    paths.iter().try_for_each(|path| read_failure(catalogue, path).map(drop))?;
+    let mut exit = Exit::Fine;
+    for path in &paths {
+        let (subject, repro) = read_failure(catalogue, path)?;
+        if !options.json {
+            let signature = repro.signature.as_deref().unwrap_or_default();
+            console.print_title(&format!("{path} · {signature}"))?;
+        }
+        let (clock, interrupted) = (console.clock, console.interrupted);
+        let deadline = clock().saturating_add(time_limit);
+        let stop = &|| interrupted() || clock() >= deadline;
+        let executor = Executor::new(subject, clock, create_hang_watchdog(timeout));
+        let mut case = Case { path, repro, options, executor, stop };
+        exit = exit.max_severity(if options.measure {
+            case.measure(console)?
+        } else {
+            case.verify(jobs.min(JOBS_MAX), timeout, console)?
+        });
+        console.flush()?;
+        if interrupted() {
+            return Ok(Exit::Interrupted);
+        }
+    }
+    Ok(exit)
+}
+
+/// Returns the repros in a directory. A damaged JSON file is included, so that it is reported.
+fn list_repros(dir: &str) -> Result<Vec<String>, CliError> {
+    let read_error = |error| CliError::Usage(files::format_read_error(Path::new(dir), &error));
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(dir).map_err(read_error)? {
+        let path = entry.map_err(read_error)?.path().to_string_lossy().into_owned();
+        if path.ends_with(repro_file::EXTENSION) {
+            let text = inputs::read_file_with_hint(&path)?;
+            if !serde_json::from_str::<Value>(&text).is_ok_and(|json| json["plan"].is_null()) {
+                paths.push(path);
+            }
+        }
+    }
+    if paths.is_empty() {
+        return Err(CliError::Usage(format!("{dir} contains no repro")));
+    }
+    paths.sort();
+    Ok(paths)
+}
+
+fn read_failure<'a>(
+    catalogue: &'a Catalogue,
+    path: &str,
+) -> Result<(&'a dyn Subject, StoredRepro), CliError> {
+    let (subject, repro) = repro_file::read(catalogue, path)?;
+    if repro.signature.is_none() {
+        return Err(CliError::Usage(format!("{path} records no failure to verify")));
+    }
+    Ok((subject, repro))
+}
+
+/// The work on one repro.
+struct Case<'a> {
+    path: &'a str,
+    repro: StoredRepro,
+    options: &'a VerifyArgs,
+    executor: Executor<'a>,
+    stop: &'a dyn Fn() -> bool,
+}
+
+impl Case<'_> {
+    fn measure(&mut self, console: &mut Console<'_>) -> Result<Exit, CliError> {
+        let Case { path, repro, executor, .. } = self;
+        repro_file::check_path("--measure", path)?;
+        let test = executor.test_stored_repro(repro)?;
+        let runs = [Some(test.run), test.delayed_failure, test.original, test.variants.failure];
+        let Some(failure) = runs.into_iter().flatten().find(|run| repro.has_symptom_of(run)) else {
+            return Err(CliError::Usage(format!(
+                "{path}: its failure does not occur; --measure needs a build that has the bug"
+            )));
+        };
+        console.show_progress("measuring variants");
+        verify::measure(executor, repro, &failure, u64::MAX, self.stop);
+        console.show_progress("");
+        let (exit, label, sentence) = if let Some(rate) = &repro.variants {
+            repro_file::write(path, repro)?;
+            (Exit::Fine, console.paint.success("MEASURED"), rate.to_string())
+        } else {
+            let sentence = "too few variants failed for a bound; the file is unchanged";
+            (Exit::Undecided, console.paint.warning("UNKNOWN"), sentence.to_string())
+        };
+        if self.options.json {
+            let object = json!({
+                "version": 1,
+                "kind": "measure",
+                "repro": path,
+                "rate": repro.variants,
+                "exit": exit.code(),
+            });
+            console.print_line(&object.to_string())?;
+        } else {
+            console.print_line(&format!("{label}: {sentence}"))?;
+        }
+        Ok(exit)
+    }
+
+    fn verify(
+        &mut self,
+        jobs: usize,
+        handler_timeout: Duration,
+        console: &mut Console<'_>,
+    ) -> Result<Exit, CliError> {
+        let watchdogs = (0..jobs).map(|_| create_hang_watchdog(handler_timeout)).collect();
+        let pool = WorkerPool::new(self.executor.subject(), console.clock, watchdogs);
+        let result = verify::verify(&mut self.executor, &pool, &self.repro, &mut |runs| {
+            console.show_progress(&format_count(runs.into(), "variant"));
+            (self.stop)()
+        });
+        console.show_progress("");
+        let result = result?;
+        let file = result.failure.as_ref().map(|failure| self.save(failure)).transpose()?;
+        self.print_result(&result, file.as_deref(), console)
+    }
+
+    /// Returns the path of a repro of `failure`, which is written unless it is the recorded run.
+    fn save(&mut self, failure: &FailedRun) -> Result<String, CliError> {
+        let FailedRun { run, is_shrunk, .. } = failure;
+        if self.repro.digest == Some(run.report.outcome.digest.to_string())
+            && self.repro.has_symptom_of(run)
+        {
+            return Ok(self.path.to_string());
+        }
+        let (subject, origin) = (self.executor.subject(), &self.repro.origin);
+        let mut plan = run.plan.clone();
+        if subject.starts_programs()
+            && let Some(checksums) = plan.config.get_mut(CHECKSUMS_KEY)
+            && let Some(current) = repro_file::regenerate_plan(subject, origin)
+            && let Some(current) = current.config.get(CHECKSUMS_KEY)
+        {
+            checksums.clone_from(current);
+        }
+        let repro = self.executor.record_repro(plan, origin.clone())?;
+        let mut repro = StoredRepro::new(repro, *is_shrunk);
+        repro.cause = run.symptom().and_then(|symptom| symptom.cause);
+        let dir = Path::new(&self.options.out);
+        fs::create_dir_all(dir)
+            .map_err(|error| CliError::Usage(files::format_write_error(dir, &error)))?;
+        let stem = Path::new(self.path).file_stem().unwrap_or_default().to_string_lossy();
+        let name = format!("{stem}-{}{}", run.plan.seed, repro_file::EXTENSION);
+        let path = dir.join(name).to_string_lossy().into_owned();
+        repro_file::write(&path, &repro)?;
+        Ok(path)
+    }
+
+    fn print_result(
+        &self,
+        result: &Verification,
+        file: Option<&str>,
+        console: &mut Console<'_>,
+    ) -> Result<Exit, CliError> {
+        let paint = console.paint;
+        let unknown = |name| (name, paint.warning("UNKNOWN"), Exit::Undecided);
+        let failed = |name, label| (name, paint.failure(label), Exit::Violated);
+        let (name, label, exit) = match result.verdict {
+            Verdict::Fixed => ("fixed", paint.success("FIXED"), Exit::Fine),
+            Verdict::StillFails => failed("still_fails", "STILL FAILS"),
+            Verdict::FailsDifferently => failed("fails_differently", "FAILS DIFFERENTLY"),
+            Verdict::Unmeasured => unknown("unmeasured"),
+            Verdict::OutOfTime => unknown("out_of_time"),
+            Verdict::Vacuous(_) => unknown("vacuous"),
+            Verdict::Undecided(_) => unknown("undecided"),
+        };
+        let symptom = result.failure.as_ref().and_then(|failure| failure.run.symptom());
+        let flags = self.options.limit.format_flags();
+        let again =
+            file.map(|it| format!("{} run {}{flags}", console.program, shell_quote_path(it)));
+        if self.options.json {
+            let object = json!({
+                "version": 1,
+                "kind": "verify",
+                "repro": self.path,
+                "verdict": name,
+                "sentence": result.describe(),
+                "runs": result.runs,
+                "passed": result.passed,
+                "before": result.before,
+                "confidence": FailureRate::CONFIDENCE,
+                "signature": symptom.as_ref().map(|symptom| &symptom.signature),
+                "cause": symptom.as_ref().map(|symptom| &symptom.cause),
+                "file": file,
+                "again": again,
+                "exit": exit.code(),
+            });
+            console.print_line(&object.to_string())?;
+            return Ok(exit);
+        }
+        console.print_line(&format!("{label}: {}", result.describe()))?;
+        if let Some((symptom, again)) = symptom.zip(again) {
+            console.print_line(&format!("  {symptom}"))?;
+            console.print_line(&format!("{}   {again}", paint.bold("again")))?;
+        } else if result.verdict == Verdict::Unmeasured {
+            let command = format_measure_command(self.path, console);
+            console.print_line(&format!("  on a build that has the bug, run: {command}{flags}"))?;
+        }
+        Ok(exit)
+    }
+}

@@ -1,0 +1,69 @@
+//! Adds the failure rate of its variants to a repro that a command has saved.
+
+use crate::host::console::Console;
+use crate::host::exit::{CliError, Exit};
+use crate::ops::repro_file;
+use crate::output::formatting::shell_quote_path;
+use squall_engine::subject::Subject;
+use squall_explore::repro::StoredRepro;
+use squall_explore::watchdog::{Watchdog, cleanup, print_before_exit};
+use squall_explore::{Executor, FinishedRun, verify};
+use std::time::Duration;
+
+/// The limits of a measurement. A variant that hangs ends the process, so measuring is the last
+/// step of a command.
+pub(crate) struct Measurement<'a> {
+    /// See [`verify::measure`].
+    pub(crate) earlier_runs: u64,
+    pub(crate) stop: &'a dyn Fn() -> bool,
+    pub(crate) handler_timeout: Duration,
+    /// The command's result, which a hanging variant must not change.
+    pub(crate) exit: Exit,
+}
+
+impl Measurement<'_> {
+    /// Measures the repro that is saved at `path`, unless its scenario expects the violation.
+    /// `run` is the repro's run, if the caller has it.
+    pub(crate) fn add_to_file(
+        &self,
+        subject: &dyn Subject,
+        (path, mut repro): (&str, StoredRepro),
+        run: Option<&FinishedRun>,
+        console: &mut Console<'_>,
+    ) -> Result<(), CliError> {
+        if repro.signature.is_none() || repro.plan.scenario.expect.is_some() {
+            return Ok(());
+        }
+        console.flush()?;
+        let mut executor = Executor::new(subject, console.clock, self.watchdog());
+        let mut rerun = None;
+        if run.is_none() && !(self.stop)() {
+            rerun = executor.run_without_history(repro.plan.clone(), None).ok();
+        }
+        if let Some(run) = run.or(rerun.as_ref()).filter(|run| repro.has_symptom_of(run)) {
+            console.show_progress("measuring variants");
+            verify::measure(&mut executor, &mut repro, run, self.earlier_runs, self.stop);
+            console.show_progress("");
+            repro_file::write(path, &repro)?;
+        }
+        // The budget is often too small for real programs, and their old build is soon gone.
+        if repro.variants.is_none() && subject.starts_programs() {
+            let command = format_measure_command(path, console);
+            console.eprint_line(&format!("to verify a fix later, run this before it: {command}"));
+        }
+        Ok(())
+    }
+
+    fn watchdog(&self) -> Watchdog {
+        let code = i32::from(self.exit.code());
+        Watchdog::new(self.handler_timeout, move |_| {
+            print_before_exit("squall: a variant hangs, so no failure rate is stored".to_string());
+            cleanup::run();
+            std::process::exit(code);
+        })
+    }
+}
+
+pub(crate) fn format_measure_command(path: &str, console: &Console<'_>) -> String {
+    format!("{} verify --measure {}", console.program, shell_quote_path(path))
+}

@@ -1,0 +1,149 @@
+//! Runs variants within a budget: to measure their failure rate, or to recheck a stale repro.
+//!
+//! Budgets are in units of `Subject::cost`, so that they do not depend on the host.
+
+use super::variants::{Evidence, Sample, Variants};
+use crate::repro::{FailureRate, Family, MEASURED_RUNS_MAX, StoredRepro};
+use crate::{Executor, FinishedRun};
+
+/// The cost of setting up a run.
+const SETUP_COST: u64 = 100;
+/// The budget of a command that has made few runs itself.
+const BRIEF_COST: u64 = 200_000;
+/// A budget for fewer runs than this is too unlikely to give a bound.
+const RUNS_MIN: u64 = 8;
+/// The first family with this many failures is chosen.
+const SELECTION_FAILURES: u32 = 3;
+/// The most runs of each family during the selection.
+const SELECTION_RUNS_MAX: u32 = 300;
+/// A measurement ends after this many failures. The bound is then at least a fifth of the rate.
+const ESTIMATION_FAILURES: u32 = 10;
+/// The most variants that recheck a stale repro.
+const RECHECK_RUNS_MAX: u32 = 60;
+/// The budget for rechecking a repro of real programs.
+const RECHECK_PROGRAMS_COST: u64 = 2_000_000;
+
+#[derive(Clone, Copy)]
+struct Counts {
+    family: Family,
+    runs: u32,
+    failing: u32,
+    cost: u64,
+}
+
+impl Counts {
+    fn new(family: Family) -> Counts {
+        Counts { family, runs: 0, failing: 0, cost: 0 }
+    }
+}
+
+/// The variants that were run for a stale repro.
+#[derive(Debug, Default)]
+pub struct Recheck {
+    /// The number of variants.
+    pub runs: u32,
+    /// The number of variants that passed and were not vacuous.
+    pub passed: u32,
+    /// The variant that shows the recorded failure.
+    pub failure: Option<FinishedRun>,
+    /// Whether `failure` is a variant of a shrunk plan.
+    pub is_shrunk: bool,
+}
+
+impl Recheck {
+    /// Describes a recheck without a failure.
+    #[must_use]
+    pub fn describe_passes(&self) -> String {
+        let Recheck { runs, passed, .. } = self;
+        format!("{passed} of {runs} variants pass, and none has the recorded failure")
+    }
+}
+
+/// Sets `repro.cause` to the cause of `failure`, and `repro.variants` to the rate at which the best
+/// family fails in the same way, or to `None` if the budget gives no bound.
+///
+/// The budget is half the cost of `earlier_runs` runs like `failure`, and at least `BRIEF_COST`.
+pub fn measure(
+    executor: &mut Executor<'_>,
+    repro: &mut StoredRepro,
+    failure: &FinishedRun,
+    earlier_runs: u64,
+    stop: &dyn Fn() -> bool,
+) {
+    repro.cause = failure.symptom().and_then(|symptom| symptom.cause);
+    repro.variants = None;
+    let run_cost = executor.subject().cost(failure.report.outcome.events) + SETUP_COST;
+    let budget = (run_cost.saturating_mul(earlier_runs) / 2).max(BRIEF_COST);
+    if budget / run_cost < RUNS_MIN {
+        return;
+    }
+    let variants = Variants::new(executor.subject(), repro);
+    let Some(family) = select_family(executor, &variants, budget / 2, stop) else { return };
+    let mut counts = Counts::new(family);
+    while counts.failing < ESTIMATION_FAILURES
+        && counts.runs < MEASURED_RUNS_MAX
+        && counts.cost < budget / 2
+        && !stop()
+    {
+        run_next(executor, &variants, Sample::Estimation, &mut counts);
+    }
+    repro.variants = FailureRate::new(family, counts.failing, counts.runs);
+}
+
+/// Spends the same cost on each family, and returns the one with the most failures, if it has any.
+fn select_family(
+    executor: &mut Executor<'_>,
+    variants: &Variants<'_>,
+    budget: u64,
+    stop: &dyn Fn() -> bool,
+) -> Option<Family> {
+    let mut all: Vec<Counts> = variants.families.iter().copied().map(Counts::new).collect();
+    // One fresh run can exceed the budget for a small plan, so each family has its own share.
+    let share = budget / all.len() as u64;
+    while !stop() && all.iter().all(|counts| counts.failing < SELECTION_FAILURES) {
+        let open = all.iter_mut().filter(|it| it.cost < share && it.runs < SELECTION_RUNS_MAX);
+        let Some(counts) = open.min_by_key(|counts| counts.cost) else { break };
+        run_next(executor, variants, Sample::Selection, counts);
+    }
+    let failed = all.iter().filter(|counts| counts.failing > 0);
+    failed.min_by_key(|it| (u32::MAX - it.failing, it.cost)).map(|counts| counts.family)
+}
+
+/// Looks for the recorded failure in a bounded number of variants, at least one of each family.
+pub(crate) fn recheck(executor: &mut Executor<'_>, repro: &StoredRepro) -> Recheck {
+    let subject = executor.subject();
+    let budget = if subject.starts_programs() { RECHECK_PROGRAMS_COST } else { BRIEF_COST };
+    let variants = Variants::new(subject, repro);
+    let mut all: Vec<Counts> = variants.families.iter().copied().map(Counts::new).collect();
+    let share = budget / all.len() as u64;
+    let mut recheck = Recheck::default();
+    while recheck.runs < RECHECK_RUNS_MAX && recheck.failure.is_none() {
+        let open = all.iter_mut().filter(|counts| counts.cost < share);
+        let Some(counts) = open.min_by_key(|counts| counts.runs) else { break };
+        recheck.runs += 1;
+        recheck.is_shrunk = variants.is_shrunk(counts.family);
+        match run_next(executor, &variants, Sample::Verification, counts) {
+            Evidence::SameFailure(run) => recheck.failure = Some(run),
+            Evidence::Pass => recheck.passed += 1,
+            Evidence::OtherFailure(_) | Evidence::Vacuous(_) | Evidence::Undecided(_) => {}
+        }
+    }
+    recheck
+}
+
+/// Runs the next variant of a family, and adds it to `counts`.
+fn run_next(
+    executor: &mut Executor<'_>,
+    variants: &Variants<'_>,
+    sample: Sample,
+    counts: &mut Counts,
+) -> Evidence {
+    let plan = variants.plan(counts.family, sample, counts.runs);
+    let run = plan.and_then(|plan| executor.run_without_history(plan, None));
+    let events = run.as_ref().map_or(0, |run| run.report.outcome.events);
+    let evidence = variants.classify(counts.family, run);
+    counts.runs += 1;
+    counts.cost += executor.subject().cost(events) + SETUP_COST;
+    counts.failing += u32::from(matches!(evidence, Evidence::SameFailure(_)));
+    evidence
+}

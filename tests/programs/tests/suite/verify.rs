@@ -1,0 +1,124 @@
+//! Tests of `squall verify` and of stale repros, with edits of a program that fails at random.
+
+use crate::harness::{TRIAL, create_empty_dir};
+use serde_json::Value;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+tests![
+    edit_that_changes_random_numbers_still_fails,
+    fix_needs_a_rate_and_enough_time,
+    other_failures_and_undecided_runs_are_no_fix,
+    invalid_input_is_rejected,
+];
+
+const FIX: &str = "-DFAIL=";
+
+struct Project(PathBuf);
+
+impl Project {
+    /// Builds the program, and saves one of its failures as `it.json`, without a rate.
+    fn new(name: &str) -> Project {
+        let project = Project(create_empty_dir(&format!("verify-{name}")));
+        let scenario = format!(
+            "format = 1
+            scenario = {{ protocol = 'programs', duration = '100ms' }}
+            cluster = {{ nodes = 1, clients = 0 }}
+            limits.events = 50
+            config.programs.node.command = ['{}/ticket']",
+            project.0.display()
+        );
+        fs::write(project.0.join("it.toml"), scenario).expect("the directory is writable");
+        project.build("-DDRAWS=1");
+        let pin = |seed| project.squall(&format!("run it.toml --seed {seed} --once --pin it.json"));
+        assert!((0..50).any(|seed| pin(seed).0 == 1));
+        project
+    }
+
+    fn build(&self, edit: &str) {
+        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/ticket.c");
+        let mut compiler = Command::new("cc");
+        compiler.current_dir(&self.0).args(["-w", edit, "-o", "ticket", source]);
+        assert!(compiler.status().expect("a C compiler is installed").success());
+    }
+
+    fn squall(&self, line: &str) -> (i32, String) {
+        let output = Command::new(TRIAL).current_dir(&self.0).args(line.split(' ')).output();
+        let output = output.expect("squall-trial starts");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        (output.status.code().expect("an exit code"), text)
+    }
+
+    #[track_caller]
+    fn expect(&self, line: &str, code: i32, fragment: &str) -> String {
+        let (actual, text) = self.squall(line);
+        let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(actual == code && unwrapped.contains(fragment), "{line}: {actual}\n{text}");
+        text
+    }
+
+    fn store_rate(&self, at_least: f64) {
+        let path = self.0.join("it.json");
+        let mut repro: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        repro["variants"] = serde_json::json!({ "family": "fresh", "runs": 10, "failing": 10, "at_least": at_least });
+        fs::write(path, repro.to_string()).expect("the directory is writable");
+    }
+
+    fn library_test(&self) -> squall::Programs {
+        squall::programs(self.0.join("it.json")).with_executable(TRIAL)
+    }
+}
+
+fn edit_that_changes_random_numbers_still_fails() {
+    let project = Project::new("edit");
+    project.expect("verify it.json", 1, "STILL FAILS: a rerun of the repro");
+    let hides_failure = |draws| {
+        project.build(&format!("-DDRAWS={draws}"));
+        project.squall("run it.json --once --json").0 == 0
+    };
+    assert!((2..20).any(hides_failure));
+    project.expect("run it.json", 1, "This is its variant");
+
+    let text = project.expect("verify . --json --jobs 1", 1, "still_fails");
+    assert_eq!(text, project.squall("verify . --json --jobs 3").1);
+    let result: Value = serde_json::from_str(&text).expect("one JSON object");
+    let file = result["file"].as_str().expect("a new repro");
+    let rerun = project.expect(&format!("run {file}"), 1, "VIOLATED");
+    assert!(!rerun.contains("changed"), "{rerun}");
+    let panic = std::panic::catch_unwind(|| project.library_test().verify()).unwrap_err();
+    assert!(panic.downcast_ref::<String>().unwrap().contains("variant has the recorded failure"));
+}
+
+fn fix_needs_a_rate_and_enough_time() {
+    let project = Project::new("fix");
+    fs::copy(project.0.join("it.json"), project.0.join("old.json")).expect("the repro exists");
+    project.expect("verify --measure it.json --for 1ns", 4, "too few variants failed");
+    project.expect("verify --measure it.json", 0, "MEASURED: 10 of");
+    project.build(FIX);
+    project.expect("verify old.json --for 1ns", 4, "has no failure rate");
+    project.expect("verify it.json --for 1ns", 4, "time ran out");
+    // 0.9^44 is the first power below 1%.
+    project.store_rate(0.1);
+    project.expect("verify it.json", 0, "FIXED: 0 of 44 fresh variants fail; 100% did before");
+}
+
+fn other_failures_and_undecided_runs_are_no_fix() {
+    let project = Project::new("other");
+    project.store_rate(0.5);
+    project.build("-DFAIL=return 2");
+    project.expect("verify it.json", 1, "FAILS DIFFERENTLY: 0 of 60 variants");
+    project.build("-DFAIL=for (;;) usleep(100)");
+    project.expect("verify it.json", 4, "0 of 60 variants fail, but a run has no verdict");
+}
+
+fn invalid_input_is_rejected() {
+    let project = Project::new("invalid");
+    fs::create_dir(project.0.join("empty")).expect("the directory is writable");
+    project.expect("verify empty", 2, "empty contains no repro");
+    project.store_rate(0.9);
+    project.expect("verify .", 2, "`at_least` does not follow");
+    project.build(FIX);
+    project.expect("run it.toml --seed 1 --pin it.json", 0, "passed");
+    project.expect("verify it.json", 2, "records no failure");
+}
