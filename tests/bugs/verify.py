@@ -10,6 +10,7 @@ import hashlib
 import json
 import os
 import shutil
+import signal
 import sys
 import tomllib
 from collections.abc import Callable
@@ -18,7 +19,7 @@ from functools import partial
 from pathlib import Path
 
 from build import build, run
-from campaign import BUGS, Record, Target, classify, read_lines, wait_within
+from campaign import BUGS, INTERRUPTED, Record, Target, classify, read_lines, wait_within
 from catalogue import HERE, Bug
 
 sys.path.append(str(HERE.parent / "programs/long"))
@@ -48,6 +49,8 @@ class Trial:
         record = next((it for it in read_lines(results) if it["step"] == name), None)
         if record is None:
             record = {"step": name, **action()}
+            if INTERRUPTED.is_set():
+                sys.exit(130)
             with results.open("a") as file:
                 print(json.dumps(record), file=file)
         print(self.target.bug.name, json.dumps(record), flush=True)
@@ -59,6 +62,8 @@ class Trial:
         process = self.target.start(list(arguments), output)
         cpu = wait_within(process, clock, CPU_SECONDS_MAX)
         os.close(clock)
+        if INTERRUPTED.is_set():
+            sys.exit(130)
         if process.returncode not in (0, 1, 4, 130):
             sys.exit(output.with_suffix(".stderr").read_text())
         return read_lines(output)[-1] | {"exit": process.returncode, "cpu": round(cpu, 2)}
@@ -160,6 +165,8 @@ def main() -> int:
     add("--cache", type=Path, required=True, help="where builds and results are kept")
     add("--label", help="the name of this squall in the cache; by default a hash of it")
     arguments = parser.parse_args()
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: INTERRUPTED.set())
     cache, squall = arguments.cache.resolve(), arguments.squall.resolve()
     label = arguments.label or hashlib.sha256(squall.read_bytes()).hexdigest()[:8]
     cases = found = passed = alarms = 0

@@ -4,13 +4,13 @@ use crate::catalogue::Catalogue;
 use crate::host::console::{Console, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::limits::job_count;
-use crate::ops::measuring::format_measure_command;
+use crate::ops::measuring::{format_measure_command, store_measurement};
 use crate::ops::{inputs, repro_file};
 use crate::options::{LimitArgs, heading};
 use crate::output::formatting::{format_count, shell_quote_path};
 use serde_json::{Value, json};
 use squall_engine::subject::Subject;
-use squall_explore::repro::{FailureRate, StoredRepro};
+use squall_explore::repro::{FailureRate, StoredRepro, update_checksums};
 use squall_explore::verify::{self, FailedRun, Verdict, Verification};
 use squall_explore::{Executor, WorkerPool, files};
 use std::fs;
@@ -19,8 +19,6 @@ use std::time::Duration;
 
 /// More parallel runs than this would mostly be discarded.
 const JOBS_MAX: usize = 64;
-/// The key of `plan.config` that identifies the build of real programs.
-const CHECKSUMS_KEY: &str = "checksums";
 
 /// Arguments of `squall verify`.
 #[derive(Clone, Debug, clap::Args)]
@@ -155,7 +153,7 @@ impl Case<'_> {
         verify::measure(executor, repro, &failure, u64::MAX, self.stop);
         console.show_progress("");
         let (exit, label, sentence) = if let Some(rate) = &repro.variants {
-            repro_file::write(path, repro)?;
+            store_measurement(path, repro)?;
             (Exit::Fine, console.paint.success("MEASURED"), rate.to_string())
         } else {
             let sentence = "too few variants failed for a bound; the file is unchanged";
@@ -197,20 +195,15 @@ impl Case<'_> {
     /// Returns the path of a repro of `failure`, which is written unless it is the recorded run.
     fn save(&mut self, failure: &FailedRun) -> Result<String, CliError> {
         let FailedRun { run, is_shrunk, .. } = failure;
-        if self.repro.digest == Some(run.report.outcome.digest.to_string())
+        if run.plan == self.repro.plan
+            && self.repro.digest == Some(run.report.outcome.digest.to_string())
             && self.repro.has_symptom_of(run)
         {
             return Ok(self.path.to_string());
         }
         let (subject, origin) = (self.executor.subject(), &self.repro.origin);
         let mut plan = run.plan.clone();
-        if subject.starts_programs()
-            && let Some(checksums) = plan.config.get_mut(CHECKSUMS_KEY)
-            && let Some(current) = repro_file::regenerate_plan(subject, origin)
-            && let Some(current) = current.config.get(CHECKSUMS_KEY)
-        {
-            checksums.clone_from(current);
-        }
+        update_checksums(subject, &mut plan, origin);
         let repro = self.executor.record_repro(plan, origin.clone())?;
         let mut repro = StoredRepro::new(repro, *is_shrunk);
         repro.cause = run.symptom().and_then(|symptom| symptom.cause);

@@ -2,7 +2,7 @@
 
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
-use crate::ops::repro_file;
+use crate::ops::{inputs, repro_file};
 use crate::output::formatting::shell_quote_path;
 use squall_engine::subject::Subject;
 use squall_explore::repro::StoredRepro;
@@ -44,7 +44,7 @@ impl Measurement<'_> {
             console.show_progress("measuring variants");
             verify::measure(&mut executor, &mut repro, run, self.earlier_runs, self.stop);
             console.show_progress("");
-            repro_file::write(path, &repro)?;
+            store_measurement(path, &repro)?;
         }
         // The budget is often too small for real programs, and their old build is soon gone.
         if repro.variants.is_none() && subject.starts_programs() {
@@ -62,6 +62,14 @@ impl Measurement<'_> {
             std::process::exit(code);
         })
     }
+}
+
+/// Changes only the measured keys of a file, because opening a repro may have changed its paths.
+pub(crate) fn store_measurement(path: &str, measured: &StoredRepro) -> Result<(), CliError> {
+    let mut stored = StoredRepro::parse(&inputs::read_file_with_hint(path)?)
+        .map_err(|error| CliError::Usage(error.format_with_file(path)))?;
+    (stored.cause, stored.variants) = (measured.cause.clone(), measured.variants.clone());
+    repro_file::write(path, &stored)
 }
 
 pub(crate) fn format_measure_command(path: &str, console: &Console<'_>) -> String {

@@ -8,7 +8,7 @@ use crate::{Executor, FinishedRun};
 
 /// The cost of setting up a run.
 const SETUP_COST: u64 = 100;
-/// The budget of a command that has made few runs itself.
+/// The least budget for Rust nodes.
 const BRIEF_COST: u64 = 200_000;
 /// A budget for fewer runs than this is too unlikely to give a bound.
 const RUNS_MIN: u64 = 8;
@@ -62,7 +62,8 @@ impl Recheck {
 /// Sets `repro.cause` to the cause of `failure`, and `repro.variants` to the rate at which the best
 /// family fails in the same way, or to `None` if the budget gives no bound.
 ///
-/// The budget is half the cost of `earlier_runs` runs like `failure`, and at least `BRIEF_COST`.
+/// The budget is half the cost of `earlier_runs` runs like `failure`. Rust nodes get at least
+/// `BRIEF_COST`.
 pub fn measure(
     executor: &mut Executor<'_>,
     repro: &mut StoredRepro,
@@ -73,7 +74,8 @@ pub fn measure(
     repro.cause = failure.symptom().and_then(|symptom| symptom.cause);
     repro.variants = None;
     let run_cost = executor.subject().cost(failure.report.outcome.events) + SETUP_COST;
-    let budget = (run_cost.saturating_mul(earlier_runs) / 2).max(BRIEF_COST);
+    let least = if executor.subject().starts_programs() { 0 } else { BRIEF_COST };
+    let budget = (run_cost.saturating_mul(earlier_runs) / 2).max(least);
     if budget / run_cost < RUNS_MIN {
         return;
     }

@@ -109,6 +109,31 @@ fn passing_repro_is_not_presented_as_a_fix() {
     );
 }
 
+#[test]
+fn verify_needs_enough_conclusive_variants() {
+    let dir = TempDir::new("verify");
+    let verify = |change: &dyn Fn(&mut Value), exit, want: &str| {
+        let path = write_diverged_repro(&dir, |repro| {
+            assert!(repro["variants"]["at_least"].as_f64() > Some(0.0), "shrinking stores a rate");
+            remove_bug(repro);
+            repro["variants"] =
+                json!({ "family": "fresh", "runs": 10, "failing": 10, "at_least": 0.1 });
+            change(repro);
+        });
+        let output = run_squall(&format!("verify {path} --out {}", dir.path().display()));
+        assert!(output.exit == exit && output.out.contains(want), "{}{}", output.out, output.err);
+    };
+    // 0.9^44 is the first power below 1%.
+    verify(&|_| {}, 0, "FIXED: 0 of 44 fresh variants fail; 100% did before");
+    verify(&|repro| repro["origin"]["sets"] = json!(["limits.events=20"]), 4, "has no verdict");
+    verify(&|repro| repro["plan"]["config"]["bug"] = "panic".into(), 1, "FAILS DIFFERENTLY");
+    verify(&remove_origin, 4, "has no failure rate");
+
+    let path = write_diverged_repro(&dir, |_| {});
+    assert_eq!(run_squall(&format!("verify --measure {path}")).exit, 0);
+    assert!(std::fs::read_to_string(path).unwrap().contains(r#""family": "fresh""#));
+}
+
 /// A scenario embedded in a test may omit its format, protocol and duration.
 #[test]
 fn original_run_is_checked_for_inline_test_scenario() {

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 /// The most runs of a sweep that count towards the budget of each failure.
 const EARLIER_RUNS_MAX: u64 = 2_000;
+/// The runs that count for shrinking a failure, whose number a sweep does not keep.
+const SHRINKING_RUNS: u64 = 50;
 
 /// Returns the time at which shrinking that starts now must end, or `None` if there is none.
 pub(super) fn deadline(mode: ShrinkMode, console: &Console<'_>) -> Option<Duration> {
@@ -41,7 +43,8 @@ pub(super) fn measure_failures(
         // A merge may lack the protocol of a shard.
         let Ok((subject, repro)) = repro_file::read(catalogue, &path) else { continue };
         let measurement = Measurement {
-            earlier_runs: (summary.runs / failures.len() as u64).min(EARLIER_RUNS_MAX),
+            earlier_runs: (summary.runs / failures.len() as u64).min(EARLIER_RUNS_MAX)
+                + SHRINKING_RUNS,
             stop: &|| host.enough(),
             handler_timeout: host.handler_timeout,
             exit,

@@ -6,6 +6,8 @@ mod rate;
 mod stored;
 mod validate;
 
+#[doc(hidden)]
+pub use origin::update_checksums;
 pub use origin::{is_stale, original_plan, planner_from_origin, regenerate_plan};
 pub(crate) use rate::MEASURED_RUNS_MAX;
 #[doc(hidden)]

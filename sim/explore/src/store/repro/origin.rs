@@ -6,6 +6,20 @@ use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Document;
 use squall_engine::subject::{Planner, Subject};
 
+/// The key of `plan.config` that identifies the build of real programs.
+const CHECKSUMS_KEY: &str = "checksums";
+
+/// Replaces the checksums of a plan's programs with those of the current build.
+pub fn update_checksums(subject: &dyn Subject, plan: &mut Plan, origin: &Origin) {
+    if subject.starts_programs()
+        && let Some(checksums) = plan.config.get_mut(CHECKSUMS_KEY)
+        && let Some(current) = regenerate_plan(subject, origin)
+        && let Some(current) = current.config.get(CHECKSUMS_KEY)
+    {
+        checksums.clone_from(current);
+    }
+}
+
 /// Rebuilds the planner from the scenario text stored in `origin`. Returns `None` if the text is
 /// missing or no longer valid.
 #[must_use]
@@ -34,7 +48,9 @@ pub fn regenerate_plan(subject: &dyn Subject, origin: &Origin) -> Option<Plan> {
 /// that a code change altered the run, so the pass does not show that the bug is fixed.
 #[must_use]
 pub fn is_stale(repro: &Repro, outcome: &Outcome) -> bool {
-    let is_recorded = repro.digest.as_ref() == Some(&outcome.digest.to_string());
+    // The digest omits the output and the exit status of a real program.
+    let is_recorded = repro.digest.as_ref() == Some(&outcome.digest.to_string())
+        && repro.plan.config.get(CHECKSUMS_KEY).is_none();
     repro.signature.is_some() && matches!(outcome.ending, Ending::Passed) && !is_recorded
 }
 
