@@ -19,6 +19,8 @@ use std::time::Duration;
 
 /// More parallel runs than this would mostly be discarded.
 const JOBS_MAX: usize = 64;
+const ARCHIVE_NOTE: &str =
+    "using the packed programs; for your own build, extract repro.json with tar and verify that";
 
 /// Arguments of `squall verify`.
 #[derive(Clone, Debug, clap::Args)]
@@ -80,6 +82,11 @@ pub(crate) fn verify(
             let signature = repro.signature.as_deref().unwrap_or_default();
             console.print_title(&format!("{path} · {signature}"))?;
         }
+        let packed = repro_file::is_archive(path).then_some(ARCHIVE_NOTE);
+        for note in repro.notes.iter().map(String::as_str).chain(packed) {
+            let line = format!("squall: note: {path}: {note}");
+            console.eprint_line(&repro_file::escape_newlines(&line));
+        }
         let (clock, interrupted) = (console.clock, console.interrupted);
         let deadline = clock().saturating_add(time_limit);
         let stop = &|| interrupted() || clock() >= deadline;
@@ -98,7 +105,8 @@ pub(crate) fn verify(
     Ok(exit)
 }
 
-/// Returns the repros in a directory. A damaged JSON file is included, so that it is reported.
+/// Returns the repros in a directory, without archives, which never run the current build. A
+/// damaged JSON file is included, so that it is reported.
 fn list_repros(dir: &str) -> Result<Vec<String>, CliError> {
     let read_error = |error| CliError::Usage(files::format_read_error(Path::new(dir), &error));
     let mut paths = Vec::new();

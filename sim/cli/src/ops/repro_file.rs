@@ -31,7 +31,7 @@ pub(crate) fn is_repro(path: &str) -> bool {
     stem(path).is_some()
 }
 
-fn is_archive(path: &str) -> bool {
+pub(crate) fn is_archive(path: &str) -> bool {
     is_repro(path) && !path.ends_with(EXTENSION)
 }
 

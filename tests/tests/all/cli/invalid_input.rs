@@ -52,8 +52,8 @@ fn unknown_name_suggests_closest_match() {
     assert_usage_error(
         "man rn",
         "squall: no command named `rn`; the commands are new, run, shrink, explain, replay, \
-         inspect, pack, sweep, merge, report, export, list, describe, check, maelstrom, doctor, \
-         bench, schema, completions, man, help",
+         inspect, pack, verify, sweep, merge, report, export, list, describe, check, maelstrom, \
+         doctor, bench, schema, completions, man, help",
     );
     assert_usage_error(
         "lits",

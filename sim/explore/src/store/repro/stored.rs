@@ -67,7 +67,8 @@ impl StoredRepro {
             let message = "variants: `at_least` does not follow from `failing` and `runs`";
             return Err(ReproError::at_key("variants", text, message.to_string()));
         }
-        let stored = StoredRepro { shrunk: fields.shrunk, cause, variants, ..Repro::from(fields).into() };
+        let stored =
+            StoredRepro { shrunk: fields.shrunk, cause, variants, ..Repro::from(fields).into() };
         validate::check_fields(&stored.repro).map_err(|invalid| ReproError {
             place: Some(invalid.path.locate(text)),
             message: invalid.message,
