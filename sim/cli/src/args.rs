@@ -6,6 +6,7 @@ use crate::commands::check::CheckArgs;
 use crate::commands::completions::CompletionsArgs;
 use crate::commands::describe::DescribeArgs;
 use crate::commands::doctor::DoctorArgs;
+use crate::commands::exec::ExecArgs;
 use crate::commands::explain::ExplainArgs;
 use crate::commands::export::ExportArgs;
 use crate::commands::inspect::InspectArgs;
@@ -72,6 +73,8 @@ pub(crate) enum Command {
     New(NewArgs),
     /// Run scenarios and check their properties.
     Run(RunArgs),
+    /// Run a command or its tests under random thread schedules, and save repros of failures.
+    Exec(ExecArgs),
     /// Reduce a failing run to a small one that fails in the same way.
     Shrink(ShrinkArgs),
     /// Explain what caused a violation and when it became inevitable.

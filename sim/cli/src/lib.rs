@@ -89,6 +89,7 @@ fn dispatch(
         }
         Command::Doctor(options) => commands::doctor::run_doctor(catalogue, options, console),
         Command::Run(options) => commands::run::run(catalogue, options, console),
+        Command::Exec(options) => commands::exec::exec(catalogue, options, console),
         Command::Shrink(options) => commands::shrink::shrink(catalogue, options, console),
         Command::Explain(options) => commands::explain::explain(catalogue, options, console),
         Command::Verify(options) => commands::verify::verify(catalogue, options, console),

@@ -18,6 +18,8 @@ pub mod text;
 pub mod verify;
 pub mod what_if;
 
+#[doc(hidden)]
+pub use exec::console_tap;
 pub use exec::executor::{Executor, Readers, Run};
 pub use exec::finished_run::FinishedRun;
 pub use exec::log_filter;

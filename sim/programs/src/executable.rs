@@ -72,7 +72,8 @@ pub(crate) fn resolve_command(
     scenario_dir: &Path,
 ) -> io::Result<Vec<String>> {
     let is_host_script = |word: &str| {
-        has_script_extension(word)
+        program.working_dir.is_none()
+            && has_script_extension(word)
             && (host_path(word).is_file() || host_path(scenario_dir.join(word)).is_file())
     };
     let mut command = words.to_vec();

@@ -153,7 +153,6 @@ fn validate_container(
     }
     for (key, is_set) in [
         ("entrypoint", program.entrypoint.is_some()),
-        ("working_dir", program.working_dir.is_some()),
         ("volumes", !program.volumes.is_empty()),
         ("mounts", !program.mounts.is_empty()),
         ("recreate_on", program.recreate_on.is_some()),
@@ -172,6 +171,11 @@ fn validate_container(
     }
     if let Some(path) = program.working_dir.as_ref().filter(|path| !path.starts_with('/')) {
         return invalid("working_dir", format!("`{path}` must be an absolute path"));
+    }
+    if let Some(path) =
+        program.host_working_dir().filter(|it| !crate::project::host_path(it).is_dir())
+    {
+        return invalid("working_dir", format!("`{path}` is not a directory of the host"));
     }
     for (target, source) in &program.mounts {
         if source.is_empty() || source.contains('/') && !crate::mounts::is_host_path(source) {

@@ -97,7 +97,7 @@ pub use squall_explore::BoundedCoverage;
 #[doc(hidden)]
 pub use squall_explore::watchdog::cleanup;
 #[doc(hidden)]
-pub use squall_explore::{code_coverage, prefix_cache};
+pub use squall_explore::{code_coverage, console_tap, prefix_cache};
 pub use tasks::{Alarm, Either, Elapsed, Handle, Message, TaskNode, channel, runtime, task_node};
 #[cfg(feature = "proptest")]
 pub use {check::strategies, proptest};

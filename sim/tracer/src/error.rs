@@ -45,6 +45,10 @@ pub enum Error {
         /// The reason why the operation failed.
         reason: String,
     },
+    /// A loop has kept a node busy for too long.
+    #[doc(hidden)]
+    #[error("a loop has run for {} s of simulated time without blocking", .nanos / 1_000_000_000)]
+    StepLimit { nanos: u64, stack: Vec<crate::frame::Frame> },
 }
 
 /// Converts the error of a `Result` to [`Error::Failed`], with the name of the failed operation.

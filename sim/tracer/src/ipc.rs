@@ -132,6 +132,15 @@ pub struct Preemption {
     pub max_stall: u64,
     /// Whether requests can have a [`RareSites::even_stall`].
     pub has_even_stalls: bool,
+    /// The longest stall at a synchronisation site in nanoseconds, or 0 for no such stalls.
+    #[doc(hidden)]
+    pub sync_stall: u64,
+    /// Whether time passes at all synchronisation sites, and not only in loops that poll.
+    #[doc(hidden)]
+    pub yields_at_all_sites: bool,
+    /// The nanoseconds that each intercepted syscall and each breakpoint takes.
+    #[doc(hidden)]
+    pub step_time: u64,
 }
 
 /// The readings of a node's clocks, in nanoseconds.
@@ -185,6 +194,9 @@ pub struct Request {
     /// If set, the other fields are ignored, and the response has only `used_files`.
     #[doc(hidden)]
     pub pack: Option<Box<PackRequest>>,
+    /// If true, the node is left as it is, and the response has only [`Response::stacks`].
+    #[doc(hidden)]
+    pub wants_stacks: bool,
     /// If set, the other fields except `node` are ignored.
     pub(crate) snapshot: Option<SnapshotRequest>,
 }
@@ -302,6 +314,12 @@ pub struct Boot {
     pub settings_table: Option<String>,
     /// If set, the node reports its delays in [`Response::delays`].
     pub delay_script: Option<DelayScript>,
+    /// The host directory in which commands start. Their changes to it are in memory.
+    #[doc(hidden)]
+    pub working_dir: Option<String>,
+    /// The nanoseconds that a packet takes from the node to itself.
+    #[doc(hidden)]
+    pub loopback_latency: u64,
     /// The node's image, if it does not run the host's programs. All boots of a node have one, or
     /// none has.
     pub container: Option<Container>,
@@ -381,6 +399,8 @@ impl Boot {
             preempt_at: Vec::new(),
             settings_table: None,
             delay_script: None,
+            working_dir: None,
+            loopback_latency: 0,
             container: None,
         }
     }
@@ -712,6 +732,9 @@ pub struct Response {
     pub delays: Vec<ThreadDelay>,
     /// The answer to [`Request::dump`], for each of its nodes.
     pub dumps: Vec<NodeDump>,
+    /// The answer to [`Request::wants_stacks`]: the node's threads and goroutines.
+    #[doc(hidden)]
+    pub stacks: Vec<Stack>,
     /// The answer to [`Request::ends_coverage`].
     pub coverage: CoverageReport,
     /// The files that the node has used, or the regular files whose contents have been packed.

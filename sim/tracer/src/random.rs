@@ -8,6 +8,15 @@ impl Random {
         Random(seed)
     }
 
+    /// Returns a generator that depends on all parts of `key`.
+    pub(crate) fn keyed(key: &[u64]) -> Random {
+        Random(key.iter().fold(0, |state, part| Random(state ^ part).next()))
+    }
+
+    pub(crate) fn choose(&mut self, values: &[u64]) -> u64 {
+        values[self.below(values.len() as u64) as usize]
+    }
+
     pub(crate) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -322,6 +322,10 @@ fn format_needed_delays(needed: &NeededDelays, paint: OutputStyle) -> Vec<String
             lines.push(paint.dim(&format!("      ({more})")));
         }
     }
+    if let Some(nanos) = needed.shortest_stall_ns {
+        let length = Span::nanos(nanos).to_rounded_string();
+        lines.push(format!("  the shortest stall that still fails is about {length}"));
+    }
     lines
 }
 

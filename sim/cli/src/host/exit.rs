@@ -86,7 +86,7 @@ pub(crate) enum CliError {
     Scenario(ScenarioError),
     /// Standard output was closed by its reader.
     BrokenPipe,
-    /// The command that `inspect` ran on a node ended with this code, which is not 0.
+    /// The command that `exec` or `inspect` ran on a node ended with this code, which is not 0.
     CommandFailed(u8),
     /// A run hung in a worker process, so there is nothing to show. Holds the watchdog's report.
     Hang(String),

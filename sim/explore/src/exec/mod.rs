@@ -3,6 +3,7 @@
 
 pub mod breakpoint;
 pub mod capture;
+pub mod console_tap;
 pub mod determinism;
 pub(crate) mod executor;
 pub(crate) mod finished_run;

@@ -32,6 +32,10 @@ pub struct NeededDelays {
     pub delays: Vec<ThreadDelay>,
     /// Whether the violation disappears if any one of the remaining delays is removed.
     pub is_minimal: bool,
+    /// The smallest length in nanoseconds that was found to which the remaining random stalls can
+    /// be cut while the run still fails.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shortest_stall_ns: Option<u64>,
 }
 
 struct Search<'a, 'b> {
@@ -83,16 +87,18 @@ pub fn find_needed_delays<'b>(
     search.set_best(all);
     let is_reduced = search.reduce();
     let listed = if search.best.len() <= CHUNKS_MAX { search.list_with_stacks() } else { None };
+    let is_minimal = is_reduced && listed.is_some() && !stop();
     Some(NeededDelays {
+        shortest_stall_ns: search.find_shortest_stall(),
         injected,
         remaining: listed.as_ref().map_or(search.best.len(), Vec::len) as u64,
-        is_minimal: is_reduced && listed.is_some() && !stop(),
+        is_minimal,
         delays: listed.unwrap_or_default(),
     })
 }
 
 fn can_delay_threads(plan: &Plan) -> bool {
-    const KEYS: [&str; 4] = ["preempt", "stall", "stall_even", "stall_rare"];
+    const KEYS: [&str; 5] = ["preempt", "stall", "stall_even", "stall_rare", "stall_sync"];
     fn enables_delays(key: &str, value: &Value) -> bool {
         match (key, value) {
             ("threads", _) if value == "shuffled" => true,
@@ -138,7 +144,7 @@ impl Search<'_, '_> {
     }
 
     fn still_fails(&mut self, plan: &Plan) -> bool {
-        (self.progress)("reducing preemptions and stalls", self.runs, RUNS_MAX);
+        (self.progress)("reducing preemptions and stalls", self.runs.min(RUNS_MAX), RUNS_MAX);
         self.runs += 1;
         (self.run)(plan, None).is_ok_and(|run| run.symptom().as_ref() == Some(&self.symptom))
     }
@@ -193,6 +199,26 @@ impl Search<'_, '_> {
             }
             size /= 2;
         }
+    }
+
+    /// Bisects a common limit on the stalls, to a tenth of its value or to a microsecond.
+    fn find_shortest_stall(&mut self) -> Option<u64> {
+        let (mut passing, mut failing) = (0, self.best.iter().filter_map(|it| it.stall_ns).max()?);
+        while failing - passing > (failing / 10).max(1_000) {
+            if (self.stop)() {
+                return None;
+            }
+            let (limit, mut delays) = (u64::midpoint(passing, failing), self.best.clone());
+            for delay in &mut delays {
+                delay.stall_ns = delay.stall_ns.map(|nanos| nanos.min(limit));
+            }
+            if self.still_fails(&self.plan_with(delays, false)) {
+                failing = limit;
+            } else {
+                passing = limit;
+            }
+        }
+        Some(failing)
     }
 
     /// Returns the delays of the reduced run, including those of the `stall` faults that it needs.

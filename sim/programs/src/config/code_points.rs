@@ -7,6 +7,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use squall_tracer::ipc::CodePoint;
 use std::borrow::Cow;
 
+/// The entry of `yield_at` that stands for all synchronisation sites.
+const ALL_SITES: &str = "{sync}";
+
 /// A list of places in a program's code. Each is a function's name, or `FILE+0xOFFSET@CHECKSUM`.
 // The list is one interned string, with an entry on each line, because `Limits` is `Copy`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,8 +22,13 @@ impl CodePoints {
         self.0.lines()
     }
 
+    pub(crate) fn has_all_sites(self) -> bool {
+        self.texts().any(|text| text == ALL_SITES)
+    }
+
     pub(crate) fn parsed(self) -> Vec<CodePoint> {
-        self.texts().map(|text| text.parse().expect("deserializing checks each entry")).collect()
+        let texts = self.texts().filter(|text| *text != ALL_SITES);
+        texts.map(|text| text.parse().expect("deserializing checks each entry")).collect()
     }
 }
 

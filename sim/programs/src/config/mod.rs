@@ -167,7 +167,7 @@ pub struct Limits {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stack: Option<Bytes>,
     /// The number of CPUs that programs see, at most 64. Threads still run one at a time.
-    /// Default: 1.
+    /// Default: 1, or 8 with `stall_sync`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpus: Option<NonZeroU32>,
     /// The probability that a thread yields to other runnable threads. It applies before and after
@@ -186,6 +186,14 @@ pub struct Limits {
     /// often before each kind of syscall. Default: no such stalls.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stall_even: Option<NonZeroSpan>,
+    /// Threads stall for up to this long at a random subset of their atomic instructions, channel
+    /// operations and pthread calls. Default: no such stalls.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stall_sync: Option<NonZeroSpan>,
+    /// The time that each intercepted syscall and each breakpoint takes, at most 1ms. Default: 1us
+    /// if no node has a program, and otherwise 0s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) step_time: Option<Span>,
     /// The maximum duration of a thread stall. Default: 2ms.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_stall: Option<NonZeroSpan>,
@@ -193,7 +201,7 @@ pub struct Limits {
     #[serde(skip_serializing_if = "is_default")]
     pub preempt_at: CodePoints,
     /// Functions or instructions at which a thread yields, for loops that spin without a syscall.
-    /// The report of a hang suggests an entry.
+    /// The report of a hang suggests an entry. `{sync}` stands for all synchronisation sites.
     #[serde(skip_serializing_if = "is_default")]
     pub yield_at: CodePoints,
 }

@@ -26,6 +26,12 @@ pub(crate) struct Program {
     #[serde(deserialize_with = "environment::deserialize")]
     #[schemars(with = "BTreeMap<String, environment::EnvironmentValue>")]
     pub(crate) environment: BTreeMap<String, String>,
+    /// The variables that commands get from squall's own environment. Plans store only the names.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) inherit: Vec<String>,
+    /// The time that a packet takes from the node to itself. Default: 0s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) loopback_latency: Option<Span>,
     /// Files to create in the node's working directory, as a map from path to contents.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) files: BTreeMap<String, String>,
@@ -70,7 +76,8 @@ pub(crate) struct Program {
     /// Replaces the image's `ENTRYPOINT`, and discards its `CMD`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) entrypoint: Option<Vec<String>>,
-    /// Replaces the image's `WORKDIR`.
+    /// Replaces the image's `WORKDIR`. Without an image, it is a directory of the host in which
+    /// commands start, and whose changes stay on the node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) working_dir: Option<String>,
     /// The directories of the image that are on the node's disk, besides its own `VOLUME`s.
@@ -205,12 +212,25 @@ impl Program {
         if self.limits.cpus.is_some_and(|cpus| cpus.get() > most) {
             return Err(format!("`limits.cpus` of `{kind}` must be at most {most}"));
         }
+        if self.limits.step_time.is_some_and(|time| time > Span::millis(1)) {
+            return Err(format!("`limits.step_time` of `{kind}` must be at most 1ms"));
+        }
+        if self.limits.preempt_at.has_all_sites() {
+            return Err(format!(
+                "`limits.preempt_at` of `{kind}` has `{{sync}}`; use `stall_sync`"
+            ));
+        }
         let Limits { stall, stall_rare, max_stall, .. } = self.limits;
         if max_stall.is_some() && stall.is_none() && stall_rare.is_none() {
             return Err(format!("`limits.max_stall` of `{kind}` needs `limits.stall`"));
         }
         let problem = self.ready.as_ref().and_then(|ready| self.find_ready_problem(ready));
         problem.map_or(Ok(()), |problem| Err(format!("`ready` of `{kind}` {problem}")))
+    }
+
+    /// Returns the directory of the host in which commands start, if they do not start on the node.
+    pub(crate) fn host_working_dir(&self) -> Option<&String> {
+        if self.has_image() { None } else { self.working_dir.as_ref() }
     }
 
     pub(crate) fn has_image(&self) -> bool {

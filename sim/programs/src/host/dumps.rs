@@ -2,6 +2,7 @@
 
 use super::Run;
 use super::frames::{abridge, fold_recursion, is_runtime};
+use crate::config::{Config, Program};
 use crate::process::describe_exit;
 use squall::engine::inspection::StoppedRun;
 use squall::engine::run::{Ending, Outcome};
@@ -11,6 +12,7 @@ use squall_tracer::ipc::{Crash, DumpRequest, Frame, NodeDump, ProcessDump, Stack
 /// The properties that the crash of a process can violate.
 const CRASH_PROPERTIES: [&str; 3] = ["runs", "drivers", "final-checks"];
 const MAX_FRAMES_IN_MESSAGE: usize = 8;
+const MAX_STACKS_IN_MESSAGE: usize = 20;
 
 /// Dumps nodes of a stopped run, and returns the report.
 pub(crate) fn dump_nodes(run: &Run, stopped: &dyn StoppedRun, nodes: &[NodeId]) -> Vec<String> {
@@ -98,8 +100,31 @@ pub(crate) fn report_crash(run: &Run, outcome: &mut Outcome) -> Vec<String> {
     lines
 }
 
+/// If a command has timed out in a run without programs, adds what it waits for to the message.
+pub(crate) fn report_blocked(run: &Run, config: &Config, outcome: &mut Outcome) {
+    let Ending::Violated(violation) = &mut outcome.ending else { return };
+    if violation.reason != "timeout" || config.programs.values().any(Program::may_have_command) {
+        return;
+    }
+    let mut places: Vec<String> = Vec::new();
+    for node in run.roster.nodes().filter(|node| run.machine(*node).is_booted()) {
+        let mut request = run.machine(node).new_request();
+        request.wants_stacks = true;
+        let stacks = run.request_unobserved(&request).stacks;
+        let has_own_code = |stack: &Stack| !stack.frames.iter().all(is_runtime);
+        let lists_all = !stacks.iter().any(has_own_code);
+        for stack in stacks.iter().filter(|stack| lists_all || has_own_code(stack)) {
+            let place = summarize_stack(&stack.frames);
+            if places.len() < MAX_STACKS_IN_MESSAGE && !places.contains(&place) {
+                violation.sentence += &format!("; {} waits in {place}", stack.owner);
+                places.push(place);
+            }
+        }
+    }
+}
+
 /// Formats the innermost frames on one line, up to `main` and without those of the runtime.
-fn summarize_stack(stack: &[Frame]) -> String {
+pub(super) fn summarize_stack(stack: &[Frame]) -> String {
     let mut frames: Vec<&Frame> = stack.iter().filter(|frame| !is_runtime(frame)).collect();
     let is_main = |frame: &&Frame| {
         frame.function.as_deref().and_then(|name| name.rsplit([':', '.']).next()) == Some("main")

@@ -2,6 +2,7 @@
 //! run.
 
 pub(crate) mod branch;
+mod console;
 mod containers;
 pub(crate) mod coverage;
 pub(crate) mod dumps;

@@ -19,6 +19,7 @@ use crate::log_patterns::LogPatterns;
 use crate::process::{StdoutUse, Supervisor, Survivor};
 use crate::transcript::Transcript;
 use squall::cleanup;
+use squall::console_tap::ConsoleTap;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::budget::CHAOS_PREFIX;
@@ -93,6 +94,9 @@ pub(crate) struct Run {
     warnings: RefCell<VecSet<(NodeId, Warning)>>,
     /// The first error, which ends the run without a verdict.
     error: OnceCell<PlanError>,
+    /// The description of the loop that has ended the run, in which case `error` is set too.
+    pub(crate) step_limit: OnceCell<String>,
+    console_tap: Option<ConsoleTap>,
     hang_info: Arc<HangInfo>,
     handle: TracerHandle,
     tracer: RefCell<LeasedTracer>,
@@ -175,6 +179,8 @@ impl Run {
             transcript: transcript.map(RefCell::new),
             warnings: RefCell::default(),
             error: OnceCell::new(),
+            step_limit: OnceCell::new(),
+            console_tap: super::console::connect(&handle),
             hang_info: Arc::new(HangInfo { node: AtomicUsize::new(0), last_lines }),
             handle,
             tracer: RefCell::new(tracer),
@@ -273,6 +279,7 @@ impl Run {
         if let Some(tap) = &mut *self.command_tap.borrow_mut() {
             tap.intercept(node, &mut response);
         }
+        self.console_tap.iter().for_each(|tap| super::console::record(tap, &response));
         if let Some(crash) = response.crash.take() {
             let site = (crash.signal.clone(), innermost_function(&crash.stack).map(String::from));
             self.crash_sites.borrow_mut().insert(node, site);
@@ -342,6 +349,10 @@ impl Run {
         match error {
             Error::Platform | Error::OldKernel(_) | Error::Namespaces(_) | Error::Ptrace(_) => {
                 self.error.get_or_init(|| setup_error(&format_args!("{name}: {error}")));
+            }
+            Error::StepLimit { stack, .. } => {
+                let stack = super::dumps::summarize_stack(stack);
+                self.abort(self.step_limit.get_or_init(|| format!("{name}: {error}, in {stack}")));
             }
             _ => self.abort(&format!("{name}: {error}")),
         }

@@ -15,6 +15,15 @@ const DEFAULT_MAX_STALL: Span = Span::millis(2);
 /// All sites of a starting program are rare, and their stalls must not use up `ready.within`.
 const STARTUP_MAX_STALL: Span = Span::micros(1);
 
+/// A stalled thread keeps its processor of Go's runtime, so the other goroutines need more.
+const CPUS_WITH_SYNC_STALLS: u32 = 8;
+
+/// Returns the variables of `inherit` that this process has, with their values.
+#[expect(clippy::disallowed_methods, reason = "a plan must not store values that may be secret")]
+fn inherited(program: &Program) -> impl Iterator<Item = (String, String)> {
+    program.inherit.iter().filter_map(|name| Some((name.clone(), std::env::var(name).ok()?)))
+}
+
 /// Builds a tracer command from `words` and the environment of `program`, with placeholders
 /// expanded for `node`.
 pub(crate) fn command(words: &[String], program: &Program, node: NodeId, run: &Run) -> Command {
@@ -26,10 +35,14 @@ pub(crate) fn command(words: &[String], program: &Program, node: NodeId, run: &R
         command.words.push(if is_literal(word) { word.clone() } else { expand(word) });
     }
     command.environment = image.map(|image| image.config.environment.clone()).unwrap_or_default();
+    command.environment.extend(inherited(program));
     command.environment.retain(|(name, _)| !program.environment.contains_key(name));
     for (name, value) in &program.environment {
         command.environment.push((name.clone(), expand(value)));
     }
+    // As in a shell, a command does not wait for the processes that it leaves behind.
+    command.ends_with_first_process =
+        program.host_working_dir().is_some() && words != program.command;
     command
 }
 
@@ -55,7 +68,14 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     boot.referenced.extend(run.cluster().command_words_on(node).map(expand));
     // A link, a `#!` line or a library path can name the project by its real path.
     boot.referenced.iter_mut().for_each(|word| *word = project::real_word(word));
+    boot.working_dir = program.host_working_dir().cloned();
+    boot.referenced.extend(boot.working_dir.clone());
+    boot.referenced.extend(inherited(program).map(|(_, value)| value));
+    boot.loopback_latency = program.loopback_latency.map_or(0, Span::as_nanos);
     let limits = &mut boot.limits;
+    if program.limits.stall_sync.is_some() {
+        limits.cpus = CPUS_WITH_SYNC_STALLS;
+    }
     limits.memory = program.limits.memory.map_or(limits.memory, Bytes::count);
     limits.disk = program.limits.disk.map_or(limits.disk, Bytes::count);
     limits.processes = program.limits.processes.map_or(limits.processes, NonZeroU32::get);
@@ -69,6 +89,9 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     preemption.max_stall =
         program.limits.max_stall.map_or(DEFAULT_MAX_STALL, Span::from).as_nanos();
     preemption.has_even_stalls = program.limits.stall_even.is_some();
+    preemption.sync_stall = program.limits.stall_sync.map_or(0, |it| Span::from(it).as_nanos());
+    preemption.step_time = program.limits.step_time.map_or(0, Span::as_nanos);
+    preemption.yields_at_all_sites = program.limits.yield_at.has_all_sites();
     boot.yield_at = program.limits.yield_at.parsed();
     boot.preempt_at = program.limits.preempt_at.parsed();
     run.interleaving().prepare_boot(node, &mut boot, &run.roster);

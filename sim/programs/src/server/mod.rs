@@ -230,6 +230,12 @@ impl<P: ServerProtocol> ProgramProtocol for P {
         }
         enable_end_checks(scenario);
         hop::apply_defaults(scenario, &config.decode());
+        // Ordinary tests expect their own work to take time.
+        if !config.decode().programs.values().any(|program| program.may_have_command()) {
+            for program in config.programs.values_mut() {
+                program.limits.step_time.get_or_insert(Span::micros(1));
+            }
+        }
         let timeout = if document.has_key(&["network", "stream", "session_timeout"]) {
             scenario.network.stream.session_timeout
         } else {

@@ -274,6 +274,11 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
         if outcome.ending == Ending::Passed {
             run.check_commands_finished();
         }
+        if let Some(description) = run.step_limit.get() {
+            outcome.ending = Ending::OutOfSteps(description.clone());
+            outcome.cause = Some("busy loop".to_string());
+            return Ok((output, health::Findings::default(), run.assertions.clone()));
+        }
         if let Some(error) = run.error() {
             run.assertions.failed.absorb_error(error, outcome)?;
             return Ok((output, health::Findings::default(), run.assertions.clone()));
@@ -309,6 +314,7 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
         }
         outcome.oversights.extend(run.interleaving().warnings(outcome.ending == Ending::Passed));
         output.thread_delays = std::mem::take(&mut run.interleaving().delays);
+        dumps::report_blocked(&run, &programs, outcome);
         output.core_notes = dumps::report_crash(&run, outcome);
         Ok((output, findings, run.assertions.clone()))
     }

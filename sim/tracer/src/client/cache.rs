@@ -131,10 +131,11 @@ impl Cache {
 
     fn answer(&mut self, process: &mut Process, request: &Request, progress: &dyn Fn()) -> Reply {
         let (node, encoded) = (request.node as usize, encode(request)?);
-        if request.dump.is_some() || request.survey.is_some() || request.ends_coverage {
+        let reads_node = request.survey.is_some() || request.wants_stacks;
+        if request.dump.is_some() || reads_node || request.ends_coverage {
             // These requests only read nodes.
             let dumped = request.dump.iter().flat_map(|dump| &dump.nodes).map(|it| it.0 as usize);
-            for node in dumped.chain(request.survey.map(|_| node)) {
+            for node in dumped.chain(reads_node.then_some(node)) {
                 self.revive(process, node, progress)?;
             }
             return decode(&process.exchange(&encoded)?);

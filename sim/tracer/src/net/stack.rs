@@ -104,6 +104,8 @@ pub(crate) struct Stack {
     loopback: VecDeque<Packet>,
     /// Packets for this stack that arrive at a later time, sorted by that time.
     late: VecDeque<(u64, Packet)>,
+    /// See [`Boot::loopback_latency`](crate::ipc::Boot::loopback_latency).
+    pub(crate) loopback_latency: u64,
     pub(super) middlebox: Middlebox,
     pub(super) fault_events: Vec<NetworkEvent>,
     pub(super) clients: Clients,
@@ -146,6 +148,7 @@ impl Stack {
             outbox: Outbox::default(),
             loopback: VecDeque::new(),
             late: VecDeque::new(),
+            loopback_latency: 0,
             middlebox: Middlebox::default(),
             fault_events: Vec::new(),
             clients: Clients::default(),
@@ -235,7 +238,10 @@ impl Stack {
         if !self.admits(&packet) {
             return;
         }
-        if self.is_in_stack(*packet.destination().ip()) {
+        let (from, to) = (*packet.source().ip(), *packet.destination().ip());
+        if self.loopback_latency > 0 && self.is_own(from) && self.is_own(to) {
+            self.deliver_later(packet, self.loopback_latency);
+        } else if self.is_in_stack(to) {
             self.loopback.push_back(packet);
         } else {
             self.outbox.push(packet);

@@ -73,7 +73,9 @@ pub(super) struct Breakpoint {
 }
 
 pub(super) fn has_points(boot: &Boot) -> bool {
-    !boot.yield_at.is_empty() || !boot.preempt_at.is_empty()
+    !boot.yield_at.is_empty()
+        || !boot.preempt_at.is_empty()
+        || super::sync_sites::searches_all_files(boot)
 }
 
 /// Returns the point for the instruction at `offset` of a mapped file. The checksum covers the
@@ -118,7 +120,7 @@ impl Node {
         let (pid, host_tid) = (self.threads[&tid].pid, self.threads[&tid].tracee.host_tid);
         self.process_mut(pid).breakpoints.retain(|it| !range.contains(&it.address));
         if self.points.is_empty() {
-            return Ok(());
+            return self.arm_sync_sites(tid, range);
         }
         let code = ProcessCode::read(host_tid).private_within(range);
         for point in 0..self.points.len() {
@@ -127,7 +129,7 @@ impl Node {
                 self.set_breakpoint(tid, address, point)?;
             }
         }
-        Ok(())
+        self.arm_sync_sites(tid, range)
     }
 
     fn locate(&self, point: &Point, code: &ProcessCode, host_tid: i32) -> Result<Vec<u64>, Error> {
@@ -196,13 +198,19 @@ impl Node {
         turn: &mut Turn,
     ) -> Result<Option<Flow>, Failure> {
         let tracee = &self.threads[&tid].tracee;
-        let registers = tracee.registers()?.advanced(-1);
+        let registers = tracee.registers()?.before_breakpoint();
         let address = registers.instruction_pointer();
         let breakpoints = self.breakpoints_at(tid, address);
-        if breakpoints.is_empty() || tracee.signal_info()?.code != libc::SI_KERNEL {
+        let site = self.find_sync_site(tid, address);
+        if breakpoints.is_empty() && site.is_none() || tracee.signal_info()?.code != libc::SI_KERNEL
+        {
             return Ok(None);
         }
         tracee.set_registers(&registers)?;
+        self.charge_step();
+        if let Some(index) = site {
+            return self.pass_sync_site(tid, index, turn).map(Some);
+        }
         // A delayed thread resumes at the breakpoint, and so reaches it a second time.
         let was_delayed = self.thread_mut(tid).delayed_at.take() == Some(address);
         if !was_delayed && self.delay_at(tid, &breakpoints) {
@@ -210,9 +218,7 @@ impl Node {
             return Ok(Some(Flow::EndTurn));
         }
         let tracee = &mut self.thread_mut(tid).tracee;
-        tracee.replace_code_byte(address, breakpoints[0].original)?;
-        turn.unhandled_stop = tracee.step()?;
-        tracee.replace_code_byte(address, BREAKPOINT)?;
+        turn.unhandled_stop = tracee.step_over_breakpoint(address, breakpoints[0].original)?;
         let has = |purpose| breakpoints.iter().any(|it| self.points[it.point].purpose == purpose);
         let (is_yield_point, is_sweeper) = (has(Purpose::Yield), has(Purpose::GoSweeper));
         if turn.unhandled_stop.is_some() || !(is_yield_point || is_sweeper) {

@@ -112,7 +112,7 @@ impl Node {
             processes,
             threads,
             scheduler,
-            preemptor: self.preemptor.clone(),
+            even_stalls: self.even_stalls.clone(),
             points: self.points.clone(),
             script_state: self.script_state.clone(),
             faults: self.faults.clone(),

@@ -1,8 +1,8 @@
 //! Reports a node's preemptions and stalls, and replaces the random ones with those of a
 //! [`DelayScript`].
 //!
-//! A delay is identified by its place and by how often that place has been passed. Unlike the
-//! position in the random stream, this mostly stays the same when other delays are left out.
+//! A delay is identified by its place and by how often that place has been passed. This mostly
+//! stays the same when other delays are left out.
 
 use super::Node;
 use super::preemption::Delay;
@@ -22,6 +22,20 @@ pub(super) enum Site {
     AfterSyscall(i64),
     /// The preemption point with this index in `Node::points`.
     Point(usize),
+    /// The synchronisation site at this offset in its file.
+    Sync(u64),
+}
+
+impl Site {
+    /// Returns a number that no other site has.
+    pub(super) fn key(self) -> u64 {
+        match self {
+            Site::BeforeSyscall(number) => number.cast_unsigned() << 2,
+            Site::AfterSyscall(number) => number.cast_unsigned() << 2 | 1,
+            Site::Point(index) => (index as u64) << 2 | 2,
+            Site::Sync(offset) => offset << 2 | 3,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -106,6 +120,7 @@ impl Node {
             Site::BeforeSyscall(number) => format!("before {}", table::name(number)),
             Site::AfterSyscall(number) => format!("after {}", table::name(number)),
             Site::Point(index) => format!("at {}", self.points[index].code),
+            Site::Sync(offset) => format!("at site {offset:#x}"),
         }
     }
 }

@@ -12,6 +12,7 @@ use super::watch::WatchToken;
 use super::yielding::Passes;
 use crate::arch::Call;
 use crate::ptrace::{Failure, interrupts};
+use crate::random::Random;
 use crate::syscall::{Action, Context, Progress, close_unmapped, log, table};
 use std::fmt;
 
@@ -88,6 +89,7 @@ impl Node {
         {
             return Ok(Flow::Continue);
         }
+        self.charge_step();
         let thread = self.thread_mut(tid);
         interrupts::set_last_syscall(call.number);
         (thread.call, thread.last_syscall) = (Some(call), call.number);
@@ -117,7 +119,8 @@ impl Node {
         if !self.shared.settings.shuffle_threads {
             return false;
         }
-        let drawn = (self.random.below(PREEMPTION_ODDS) == 0).then_some(Delay::Preempt);
+        let drawn =
+            (self.next_stream(tid, site).below(PREEMPTION_ODDS) == 0).then_some(Delay::Preempt);
         let preempts = self.apply_delay_script(tid, site, true, drawn).is_some();
         if preempts {
             self.scheduler.enqueue(tid);
@@ -138,6 +141,7 @@ impl Node {
         self.overload = Overload { sleeps, until };
         self.work = 0;
         self.thread_mut(tid).is_overworked = true;
+        self.record_busy(tid, OVERWORK_SLEEP);
         self.charge_cpu_time(self.threads[&tid].pid, OVERWORK_SLEEP);
         self.sleep(tid, OVERWORK_SLEEP, Wait::new(Interruption::Never));
         true
@@ -150,15 +154,29 @@ impl Node {
     /// Preempts or stalls the running thread at random, with the probabilities in the node's
     /// settings, or stalls it at a rare site.
     pub(super) fn inject_delay(&mut self, tid: Tid, site: Site) -> Flow {
-        let mut drawn = self.preemptor.draw();
-        if self.preemptor.even.is_active(self.clock.monotonic) {
+        if !self.injects_delays() && self.rare_sites.is_none() {
+            return self.apply_delay(tid, site, None);
+        }
+        let mut random = self.next_stream(tid, site);
+        let mut drawn = Delay::draw(self.boot.preemption, &mut random);
+        if self.even_stalls.is_active(self.clock.monotonic) {
             drawn.take_if(|delay| *delay != Delay::Preempt);
         }
         if self.rare_sites.is_some()
             && let (Site::BeforeSyscall(_), Some(call)) = (site, self.threads[&tid].call)
         {
-            drawn = self.pass_site(tid, call).or(drawn);
+            drawn = self.pass_site(tid, call, &mut random).or(drawn);
         }
+        self.apply_delay(tid, site, drawn)
+    }
+
+    fn next_stream(&mut self, tid: Tid, site: Site) -> Random {
+        let seed = self.boot.seed;
+        self.thread_mut(tid).draws.next_stream(seed, tid, site)
+    }
+
+    /// Injects the delay `drawn`, or the one that the node's script lists in its place.
+    pub(super) fn apply_delay(&mut self, tid: Tid, site: Site, drawn: Option<Delay>) -> Flow {
         match self.apply_delay_script(tid, site, false, drawn) {
             None => {
                 // A script can leave out the stall at a rare site.
@@ -178,7 +196,7 @@ impl Node {
         Flow::EndTurn
     }
 
-    fn sleep(&mut self, tid: Tid, nanos: u64, wait: Wait) {
+    pub(super) fn sleep(&mut self, tid: Tid, nanos: u64, wait: Wait) {
         let deadline = Deadline::Monotonic(self.clock.monotonic).later_by(nanos);
         self.scheduler.block(tid, wait.until(Some(deadline)));
     }
@@ -301,7 +319,7 @@ impl Node {
         let is_first = !progress.has_blocked;
         (thread.call, thread.polling, thread.is_overworked) =
             (Some(call), Polling::default(), false);
-        thread.passes = Passes::default();
+        (thread.passes, thread.site_polls) = (Passes::default(), 0);
         if call.number != libc::SYS_futex {
             thread.short_waits = ShortWaits::default();
         }

@@ -6,7 +6,8 @@ use super::signals::Dispositions;
 use crate::disk::InodeId;
 use crate::dump::{Writer, copy_tree, dump_process, write_image};
 use crate::error::Error;
-use crate::ipc::{Clock, Crash, ExitStatus, JobId, NodeDump, ProcessDump};
+use crate::ipc::{Clock, Crash, ExitStatus, JobId, NodeDump, ProcessDump, Stack};
+use crate::stack::ProcessCode;
 use crate::syscall::log::signal_name;
 use libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
 use std::collections::VecDeque;
@@ -74,7 +75,7 @@ impl Node {
     fn may_be_server(&self, pid: Tid) -> bool {
         let process = &self.processes[&pid];
         let has_port = !process.lineage.sockets.is_empty();
-        self.failed.program == Some(process.job)
+        (self.failed.program == Some(process.job) || self.boot.working_dir.is_some())
             && (process.lineage.is_main || has_port || process.threads.len() > 1)
     }
 
@@ -97,6 +98,20 @@ impl Node {
         let exit = Some((status, self.run_time));
         let dump = result.ok().map(|dump| ProcessDump { exit, ..dump });
         self.failed.latest.push_back(FailedProcess { directory, dump, omissions });
+    }
+
+    /// Returns the stacks of all threads and goroutines.
+    pub(super) fn stacks(&self) -> Vec<Stack> {
+        let mut stacks = Vec::new();
+        for (pid, process) in &self.processes {
+            let code = ProcessCode::read(process.host_pid);
+            for tid in &process.threads {
+                let owner = format!("thread {} ({})", tid.0, self.thread_name(*tid));
+                stacks.push(Stack { owner, frames: code.stack_of(&self.threads[tid].tracee) });
+            }
+            stacks.extend(code.goroutine_stacks(&self.threads[pid].tracee));
+        }
+        stacks
     }
 
     /// Writes the node's cores and files. The paths in the result are relative to the dump.

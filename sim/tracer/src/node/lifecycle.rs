@@ -68,6 +68,7 @@ impl Node {
         process.has_mapped_file = has_mapped_file;
         process.has_counters = self.processes[&pid].has_counters;
         process.breakpoints.clone_from(&self.processes[&pid].breakpoints);
+        process.sync_sites.clone_from(&self.processes[&pid].sync_sites);
         process.exhausted_by.clone_from(&self.processes[&pid].exhausted_by);
         process.vfork_parent = is_vfork.then_some(tid);
         self.processes.insert(child, process);

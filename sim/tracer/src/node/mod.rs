@@ -27,6 +27,8 @@ mod servers;
 mod shared_mounts;
 mod signals;
 mod spin;
+mod steps;
+mod sync_sites;
 mod timers;
 mod tracebacks;
 mod used_files;
@@ -109,7 +111,8 @@ pub(crate) struct Node {
     pub(crate) processes: BTreeMap<Tid, process::Process>,
     pub(crate) threads: BTreeMap<Tid, process::Thread>,
     pub(crate) scheduler: scheduler::Scheduler,
-    preemptor: preemption::Preemptor,
+    even_stalls: even_stalls::EvenStalls,
+    steps: steps::Steps,
     /// The value of [`Request::rare_sites`].
     rare_sites: Option<RareSites>,
     /// The thread that has last stalled at a rare site, until it continues.
@@ -158,8 +161,8 @@ pub(crate) struct Node {
 /// Returns true if a node has several CPUs, preemption or stalls. On such a node, a thread is
 /// likely to spin while it waits for a thread that is not running.
 fn interleaves_threads(boot: &Boot) -> bool {
-    let Preemption { preempt_ppm, stall_ppm, has_even_stalls, .. } = boot.preemption;
-    boot.limits.cpus > 1 || preempt_ppm > 0 || stall_ppm > 0 || has_even_stalls
+    let Preemption { preempt_ppm, stall_ppm, has_even_stalls, sync_stall, .. } = boot.preemption;
+    boot.limits.cpus > 1 || preempt_ppm > 0 || stall_ppm > 0 || has_even_stalls || sync_stall > 0
 }
 
 impl std::fmt::Debug for Node {
@@ -193,7 +196,8 @@ impl Node {
             processes: BTreeMap::new(),
             threads: BTreeMap::new(),
             scheduler: scheduler::Scheduler::default(),
-            preemptor: preemption::Preemptor::new(boot),
+            even_stalls: even_stalls::EvenStalls::default(),
+            steps: steps::Steps::default(),
             rare_sites: None,
             thread_at_site: None,
             points: Vec::new(),
@@ -229,9 +233,13 @@ impl Node {
             let crash_states = self.storage.crash_states(clock, limit, changes)?;
             return Ok(Response { crash_states, ..Response::default() });
         }
+        if request.wants_stacks {
+            return Ok(Response { stacks: self.stacks(), ..Response::default() });
+        }
         self.stops_before_changes = request.stops_before_changes;
         self.rare_sites = request.rare_sites;
         let Request { clock, run_time, disk_full, paused, inputs, .. } = request;
+        let clock = self.catch_up(clock);
         if clock.monotonic != self.clock.monotonic {
             self.work = 0;
         }
@@ -247,7 +255,7 @@ impl Node {
             self.apply(input)?;
         }
         if let Some(page) = self.clock_page.as_ref().filter(|_| !paused) {
-            page.set(clock);
+            page.set(clock, self.boot.preemption.step_time > 0);
             self.set_disk_full(disk_full)?;
             self.poll_shared_mounts();
             self.storage.swap_shared_files(&mut self.shared.files.borrow_mut());
@@ -355,7 +363,7 @@ impl Node {
         self.set_disk_full(false)?;
         let shared = self.shared.clone();
         self.random = Random::new(boot.seed);
-        self.preemptor = preemption::Preemptor::new(&boot);
+        self.even_stalls = even_stalls::EvenStalls::default();
         self.thread_at_site = None;
         self.points = code_points::Point::list(&boot);
         self.script_state = delay_script::ScriptState::new(&boot);
@@ -386,9 +394,9 @@ impl Node {
             self.storage.adopt(&changes.imports, Numbering::ByPath)?;
         }
         self.storage.image_device = self.volumes.image_device();
-        if let Some(container) = &boot.container {
-            self.storage.set_mounts(&container.mounts, self.volumes.mount_devices());
-        }
+        let mounts = boot.container.as_ref().map_or(&[][..], |container| &container.mounts);
+        self.storage.set_mounts(mounts, self.volumes.mount_devices());
+        self.network.loopback_latency = boot.loopback_latency;
         self.sdk_files.reset(&self.volumes);
         self.report_files = ReportFiles::default();
         (self.host_locks, self.inotify_cookies) = Default::default();

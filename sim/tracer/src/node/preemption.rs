@@ -1,8 +1,12 @@
 //! Decides at which syscalls and preemption points a thread is preempted or stalled, so that other
 //! threads can overtake it.
+//!
+//! A draw depends only on the seed, the thread, the site and how often that thread has passed that
+//! site. One more syscall in a program therefore leaves the delays at all other sites in place.
 
-use super::even_stalls::EvenStalls;
-use crate::ipc::{Boot, Preemption};
+use super::delay_script::Site;
+use super::process::Tid;
+use crate::ipc::Preemption;
 use crate::random::Random;
 
 const MILLION: u64 = 1_000_000;
@@ -21,37 +25,34 @@ pub(super) enum Delay {
     Stall(u64),
 }
 
-#[derive(Clone, Debug)]
-pub(super) struct Preemptor {
-    settings: Preemption,
-    random: Random,
-    pub(super) even: EvenStalls,
+/// How often a thread has drawn at each site, sorted by [`Site::key`].
+#[derive(Clone, Debug, Default)]
+pub(super) struct DrawCounts(Vec<(u64, u64)>);
+
+impl DrawCounts {
+    /// Returns the random numbers for the thread's next draw at `site`.
+    pub(super) fn next_stream(&mut self, seed: u64, tid: Tid, site: Site) -> Random {
+        let key = site.key();
+        let index = self.0.binary_search_by_key(&key, |(key, _)| *key).unwrap_or_else(|index| {
+            self.0.insert(index, (key, 0));
+            index
+        });
+        self.0[index].1 += 1;
+        Random::keyed(&[seed, STREAM, tid.0 as u64, key, self.0[index].1])
+    }
 }
 
-impl Preemptor {
-    pub(super) fn new(boot: &Boot) -> Preemptor {
-        let random = Random::new(boot.seed ^ STREAM);
-        Preemptor { settings: boot.preemption, random, even: EvenStalls::default() }
-    }
-
-    pub(super) fn draw(&mut self) -> Option<Delay> {
-        if self.draw_with_probability(self.settings.stall_ppm) {
-            return Some(self.draw_stall(self.settings.max_stall));
+impl Delay {
+    pub(super) fn draw(settings: Preemption, random: &mut Random) -> Option<Delay> {
+        if random.below(MILLION) < u64::from(settings.stall_ppm) {
+            return Some(Delay::draw_stall(settings.max_stall, random));
         }
-        self.draw_with_probability(self.settings.preempt_ppm).then_some(Delay::Preempt)
+        (random.below(MILLION) < u64::from(settings.preempt_ppm)).then_some(Delay::Preempt)
     }
 
-    pub(super) fn draw_stall(&mut self, max_stall: u64) -> Delay {
-        let longest = max_stall >> self.random.below(STALL_SCALES);
-        Delay::Stall((longest - self.random.below(longest / 2 + 1)).max(1))
-    }
-
-    pub(super) fn draw_even_stall(&mut self, number: i64, now: u64, longest: u64) -> Option<Delay> {
-        self.even.draw(number, now, longest, &mut self.random).map(Delay::Stall)
-    }
-
-    fn draw_with_probability(&mut self, ppm: u32) -> bool {
-        ppm > 0 && self.random.below(MILLION) < u64::from(ppm)
+    pub(super) fn draw_stall(max_stall: u64, random: &mut Random) -> Delay {
+        let longest = max_stall >> random.below(STALL_SCALES);
+        Delay::Stall((longest - random.below(longest / 2 + 1)).max(1))
     }
 }
 
@@ -60,9 +61,9 @@ mod tests {
     use super::*;
 
     fn draws(settings: Preemption) -> Vec<Delay> {
-        let mut preemptor =
-            Preemptor { settings, random: Random::new(1), even: EvenStalls::default() };
-        (0..10_000).filter_map(|_| preemptor.draw()).collect()
+        let mut counts = DrawCounts::default();
+        let mut stream = || counts.next_stream(1, Tid(2), Site::Point(0));
+        (0..10_000).filter_map(|_| Delay::draw(settings, &mut stream())).collect()
     }
 
     #[test]

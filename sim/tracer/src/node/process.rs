@@ -2,9 +2,11 @@
 
 use super::code_points::Breakpoint;
 use super::descriptors::File;
+use super::preemption::DrawCounts;
 use super::rare_sites::Sites;
 use super::scheduler::{Deadline, Polling, ShortWaits};
 use super::servers::Lineage;
+use super::sync_sites::ArmedSites;
 use super::tracebacks::Tracebacks;
 use super::yielding::Passes;
 use crate::arch::Call;
@@ -63,6 +65,9 @@ pub(crate) struct Thread {
     /// since.
     pub(super) is_overworked: bool,
     pub(super) passes: Passes,
+    /// The thread's passes of polling sites since it last blocked.
+    pub(super) site_polls: u64,
+    pub(super) draws: DrawCounts,
     /// The address of the preemption point at which the thread is delayed.
     pub(super) delayed_at: Option<u64>,
     /// The flags of the thread's latest `clone` syscall.
@@ -81,6 +86,7 @@ impl Thread {
             tracee,
             progress: self.progress.copy(files)?,
             passes: self.passes.clone(),
+            draws: self.draws.clone(),
             closing: Closing::default(),
             pending_log_entry: self.pending_log_entry.clone(),
             ..*self
@@ -102,6 +108,8 @@ impl Thread {
             short_waits: ShortWaits::default(),
             is_overworked: false,
             passes: Passes::default(),
+            site_polls: 0,
+            draws: DrawCounts::default(),
             delayed_at: None,
             clone_flags: 0,
             closing: Closing::default(),
@@ -146,6 +154,7 @@ pub(crate) struct Process {
     pub(super) vfork_parent: Option<Tid>,
     pub(crate) next_timer_id: i32,
     pub(super) breakpoints: Vec<Breakpoint>,
+    pub(super) sync_sites: ArmedSites,
 }
 
 impl Process {
@@ -177,6 +186,7 @@ impl Process {
             vfork_parent: None,
             next_timer_id: 0,
             breakpoints: Vec::new(),
+            sync_sites: ArmedSites::default(),
         })
     }
 
@@ -201,6 +211,7 @@ impl Process {
             closing,
             exhausted_by: self.exhausted_by.clone(),
             breakpoints: self.breakpoints.clone(),
+            sync_sites: self.sync_sites.clone(),
             ..*self
         })
     }

@@ -9,6 +9,7 @@ use super::preemption::Delay;
 use super::process::Tid;
 use crate::arch::Call;
 use crate::ptrace::Ptr;
+use crate::random::Random;
 use crate::stack::KnownStacks;
 use crate::syscall::{Fd, table};
 
@@ -69,16 +70,16 @@ fn template_of(line: &[u8]) -> Vec<u8> {
 impl Node {
     /// Records a thread's pass of a site, and returns its stall if the site is rare or is due
     /// for an even stall.
-    pub(super) fn pass_site(&mut self, tid: Tid, call: Call) -> Option<Delay> {
+    pub(super) fn pass_site(&mut self, tid: Tid, call: Call, random: &mut Random) -> Option<Delay> {
         let (settings, now) = (self.rare_sites?, self.clock.monotonic);
         let pid = self.threads[&tid].pid;
         if self.processes[&pid].job != settings.job || RUNTIME_SYSCALLS.contains(&call.number) {
             return None;
         }
         if let Some(longest) = settings.even_stall
-            && let Some(stall) = self.preemptor.draw_even_stall(call.number, now, longest)
+            && let Some(nanos) = self.even_stalls.draw(call.number, now, longest, random)
         {
-            return Some(stall);
+            return Some(Delay::Stall(nanos));
         }
         let interval = settings.interval?;
         let last = self.last_pass(tid, call)?.replace(now);
@@ -87,7 +88,7 @@ impl Node {
         }
         self.response.rare_site = Some(table::name(call.number));
         self.thread_at_site = Some(tid);
-        Some(self.preemptor.draw_stall(settings.max_stall))
+        Some(Delay::draw_stall(settings.max_stall, random))
     }
 
     fn last_pass(&mut self, tid: Tid, call: Call) -> Option<&mut Option<u64>> {

@@ -32,6 +32,7 @@ impl Node {
         loop {
             while let Some(tid) = self.scheduler.pick(shuffles.then_some(&mut self.random)) {
                 self.run_turn(tid)?;
+                self.check_step_limit()?;
                 if self.response.next_change.is_some() {
                     return Ok(());
                 }
@@ -121,6 +122,7 @@ impl Node {
             return Ok(());
         }
         turn.was_active = true;
+        self.begin_due_round(tid)?;
         loop {
             let stop = match turn.unhandled_stop.take() {
                 Some(stop) => stop,

@@ -34,6 +34,8 @@
 //!   sleep is extended, by less the more the other threads depend on it.
 //! * **Yield points** (`code_points.rs`) are breakpoints in loops without any syscall, and count as
 //!   polls or as work. The scenario lists them, except for the one in Go's background sweeper.
+//! * **Steps** (`steps.rs`) can take time, and the synchronisation sites of polling loops
+//!   (`sync_sites.rs`) then put a thread to sleep.
 //!
 //! Sleeps for polling and overwork count as CPU time of the process. Any other loop without a
 //! syscall or a clock read hangs the run, and `spin.rs` then suggests a yield point for it.

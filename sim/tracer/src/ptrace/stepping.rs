@@ -29,11 +29,23 @@ impl Tracee {
         self.resume(0, true)?;
         let stop = self.wait()?;
         self.replace_code_byte(address, original)?;
-        let registers = self.registers()?.advanced(-1);
+        let registers = self.registers()?.before_breakpoint();
         if stop == Stop::Signal(libc::SIGTRAP) && registers.instruction_pointer() == address {
             return self.set_registers(&registers).map(|()| None);
         }
         Ok(Some(stop))
+    }
+
+    /// Like [`Tracee::step`], for the instruction that a breakpoint has replaced.
+    pub(crate) fn step_over_breakpoint(
+        &mut self,
+        address: u64,
+        original: u8,
+    ) -> Result<Option<Stop>, Failure> {
+        self.replace_code_byte(address, original)?;
+        let stop = self.step()?;
+        self.replace_code_byte(address, BREAKPOINT)?;
+        Ok(stop)
     }
 
     /// Executes one instruction. Returns the stop that the thread came to instead, if any, such as

@@ -121,7 +121,8 @@ impl Launcher<'_> {
         process.envs(self.user.name.iter().map(|name| ("USER", name))).envs(command.environment);
 
         let limits = configured_limits(self.boot)?;
-        let directory = self.boot.container.as_ref().map_or("/srv", |it| &it.working_dir);
+        let on_host = self.boot.working_dir.as_deref().unwrap_or("/srv");
+        let directory = self.boot.container.as_ref().map_or(on_host, |it| &it.working_dir);
         process::chdir(directory).during(format_args!("enter {directory}"))?;
         reset_attributes(&limits).during("prepare a process")?;
         self.user.switch_to()?;

@@ -69,7 +69,8 @@ pub(super) enum Import {
 pub(super) type Imports = BTreeMap<PathBuf, Import>;
 
 /// Finds the absolute paths in `words`, and selects the host files to copy or mount for them.
-pub(super) fn select(words: &[String], host: &Snapshot) -> Imports {
+/// With `mounts_trees`, no directory is copied or taken for a server's data.
+pub(super) fn select(words: &[String], host: &Snapshot, mounts_trees: bool) -> Imports {
     let is_separator = |c: char| c.is_whitespace() || "=:,;'\"".contains(c);
     let parts = words.iter().flat_map(|word| word.split(is_separator).chain([word.as_str()]));
     let mut references = BTreeSet::new();
@@ -78,7 +79,8 @@ pub(super) fn select(words: &[String], host: &Snapshot) -> Imports {
         let path = Path::new(part.trim_end_matches('*'));
         references.extend(resolve(path, host).unwrap_or_default());
     }
-    let mut selection = Selection { references: &references, host, imports: Imports::new() };
+    let mut selection =
+        Selection { references: &references, host, mounts_trees, imports: Imports::new() };
     for path in &references {
         selection.add_reference(path);
     }
@@ -138,6 +140,7 @@ fn is_small_tree(tree: &Path, host: &Snapshot) -> bool {
 struct Selection<'a> {
     references: &'a BTreeSet<PathBuf>,
     host: &'a Snapshot,
+    mounts_trees: bool,
     imports: Imports,
 }
 
@@ -148,7 +151,9 @@ impl Selection<'_> {
         let base = Path::new(private.path).components().count();
         let depth = path.components().count() - base;
         let is_wanted = match file {
-            HostFile::Directory { .. } => private.imports_directories && depth >= private.depth,
+            HostFile::Directory { .. } => {
+                (private.imports_directories || self.mounts_trees) && depth >= private.depth
+            }
             HostFile::Regular { .. } | HostFile::Symlink { .. } => true,
             HostFile::Special => false,
         };
@@ -187,6 +192,9 @@ impl Selection<'_> {
         }
         let file_limit = if self.references.contains(path) { MAX_COPY_BYTES } else { copy_limit };
         let import = match self.host.file(path) {
+            Some(HostFile::Directory { .. }) if self.mounts_trees => {
+                Import::Bind { is_directory: true }
+            }
             Some(HostFile::Directory { mode }) => self.add_children(path, mode, copy_limit),
             Some(HostFile::Symlink { target }) => Import::Symlink { target },
             Some(HostFile::Regular { mode, size }) if size <= file_limit => {
@@ -246,7 +254,7 @@ mod tests {
         UnixListener::bind(top.join("bin/socket")).unwrap();
 
         let words = [format!("--exec={0}/link --data={0}/data", top.display())];
-        let imports = select(&words, &Snapshot::default());
+        let imports = select(&words, &Snapshot::default(), false);
         fs::remove_dir_all(&top).unwrap();
 
         let import = |path| imports.get(&top.join(path));
@@ -264,11 +272,11 @@ mod tests {
         let top = create_tree("changes", &[("server", 1), ("changes", 1), ("vanishes", 1)]);
         let words = [format!("{0}/server {0}/appears", top.display())];
         let snapshot = Snapshot::default();
-        let first = select(&words, &snapshot);
+        let first = select(&words, &snapshot, false);
         fs::write(top.join("appears"), "new").unwrap();
         fs::write(top.join("changes"), "new").unwrap();
         fs::remove_file(top.join("vanishes")).unwrap();
-        let second = select(&words, &snapshot);
+        let second = select(&words, &snapshot, false);
         fs::remove_dir_all(&top).unwrap();
 
         assert_eq!(first.len(), 4);
@@ -278,6 +286,6 @@ mod tests {
     #[test]
     fn data_directories_and_missing_files_import_nothing() {
         let words = ["/tmp", "/var/lib", "/tmp/squall-no-such-file", "/dev/stdout", "/bin/sh"];
-        assert_eq!(select(&words.map(String::from), &Snapshot::default()), Imports::new());
+        assert_eq!(select(&words.map(String::from), &Snapshot::default(), false), Imports::new());
     }
 }

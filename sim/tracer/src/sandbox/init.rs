@@ -98,6 +98,7 @@ impl Init<'_> {
             None => self.mount_on_host()?,
         };
         self.mount_own_files(&root)?;
+        self.mount_working_dir(&root)?;
         self.mount_cpus(&root)?;
         let proc = root.join("proc");
         mounts::mount("proc", &proc, mounts::FLAGS | MountFlags::NOEXEC, "")?;
@@ -111,6 +112,17 @@ impl Init<'_> {
             .and_then(|()| process::chdir("/"))
             .map_err(|error| mounts::classify("pivot_root", error))?;
         Ok(last_id)
+    }
+
+    /// Mounts the overlay on [`Boot::working_dir`]. Without one, that directory is read-only.
+    fn mount_working_dir(&self, root: &Path) -> Result<(), Error> {
+        let (Some(path), Some(layers)) = (&self.boot.working_dir, &self.volumes.working_dir) else {
+            return Ok(());
+        };
+        let inner = crate::image::resolve_below(root, path.as_ref());
+        let target = root.join(inner.during(format_args!("find {path}"))?);
+        std::fs::create_dir_all(&target).during(format_args!("create {path}"))?;
+        mounts::bind(&layers.contents(), &target)
     }
 
     /// If the node has several CPUs, mounts a `/sys/devices/system` that lists them. The default

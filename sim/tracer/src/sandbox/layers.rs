@@ -29,6 +29,22 @@ impl Layers {
     pub(super) fn mount(host: &Host, origin: &Path, size: u64) -> Result<Layers, Error> {
         let directory = host.create_node_directory()?;
         let root = mount_layers(&directory, host, origin, size)?;
+        Layers::open(directory, root)
+    }
+
+    /// Mounts a directory of the host. The kernel refuses one that has other mounts below it.
+    pub(super) fn mount_host_directory(
+        host: &Host,
+        path: &Path,
+        size: u64,
+    ) -> Result<Layers, Error> {
+        let directory = host.create_node_directory()?;
+        create_layers(&directory, path, size)?;
+        let root = mount_overlay(&directory)?;
+        Layers::open(directory, root)
+    }
+
+    fn open(directory: PathBuf, root: PathBuf) -> Result<Layers, Error> {
         let device = root.metadata().during("inspect an overlay")?.dev();
         let tree = Tree::open(root).during("open an overlay")?;
         Ok(Layers { directory, tree, device, top: PathBuf::new() })
@@ -76,19 +92,28 @@ fn mount_layers(directory: &Path, host: &Host, image: &Path, size: u64) -> Resul
     if has_all_ids {
         cache::apply_owners(image).during("give the image's files their owners")?;
     }
-    mounts::tmpfs(directory, size)?;
-    let [lower, upper, work, root] =
-        ["lower", "upper", "work", "root"].map(|it| directory.join(it));
-    [&lower, &upper, &work, &root].into_iter().try_for_each(|path| create_directory(path))?;
+    create_layers(directory, &root_of(image), size)?;
     // Without extended attributes in its upper layer, an overlay cannot replace a directory.
     rustix::fs::setxattr(directory, "user.test", b"", XattrFlags::empty())
         .map_err(|error| format!("images need Linux 6.6 or later ({error})"))
         .during("mount the image")?;
-    // The bind mount keeps the path of the cache out of the mount options.
-    mounts::bind(&root_of(image), &lower)?;
-    mounts::restrict(&lower)?;
-    create_owned_directories(&upper, image, has_all_ids)
+    create_owned_directories(&directory.join("upper"), image, has_all_ids)
         .during("create the image's directories")?;
+    mount_overlay(directory)
+}
+
+const PARTS: [&str; 4] = ["lower", "upper", "work", "root"];
+
+fn create_layers(directory: &Path, source: &Path, size: u64) -> Result<(), Error> {
+    mounts::tmpfs(directory, size)?;
+    PARTS.iter().try_for_each(|name| create_directory(&directory.join(name)))?;
+    // The bind mount keeps the path of the source out of the mount options.
+    mounts::bind(source, &directory.join("lower"))?;
+    mounts::restrict(&directory.join("lower"))
+}
+
+fn mount_overlay(directory: &Path) -> Result<PathBuf, Error> {
+    let [lower, upper, work, root] = PARTS.map(|it| directory.join(it));
     let [lower, upper, work] = [&lower, &upper, &work].map(|path| path.display());
     // With `xino`, all files have the same device number.
     let options = format!("lowerdir={lower},upperdir={upper},workdir={work},userxattr,xino=on");

@@ -103,6 +103,8 @@ pub(crate) struct Volumes {
     pub(super) overlay: Option<Overlay>,
     /// The file systems of [`Container::mounts`], which outlast a container.
     mounted: Vec<Rc<Layers>>,
+    /// The overlay on [`Boot::working_dir`], unless the kernel has refused it.
+    pub(super) working_dir: Option<Layers>,
     /// The entries of [`Boot::files`] that the current container has outside the disk.
     container_files: Files,
     data_directories: Vec<PathBuf>,
@@ -137,6 +139,7 @@ impl Volumes {
             is_full: Cell::new(false),
             overlay: None,
             mounted: Vec::new(),
+            working_dir: None,
             container_files: Files::new(),
             data_directories: vec!["srv".into()],
             files: BTreeMap::new(),
@@ -187,13 +190,16 @@ impl Volumes {
 
     /// Returns the host's device numbers of [`Container::mounts`].
     pub(crate) fn mount_devices(&self) -> Vec<u64> {
-        self.mounted.iter().map(|layers| layers.device).collect()
+        let all = self.mounted.iter().map(Rc::as_ref).chain(&self.working_dir);
+        all.map(|layers| layers.device).collect()
     }
 
     /// Returns the target of each mounted directory that has changed, and the path of its changes.
     pub(crate) fn mount_changes(&self) -> Vec<(&Path, PathBuf)> {
         let attached = self.overlay.iter().flat_map(|overlay| &overlay.attached);
-        attached.map(|it| (&*it.target, it.layers.changes())).filter(|it| it.1.is_dir()).collect()
+        let changes = attached.map(|it| (&*it.target, it.layers.changes()));
+        let own = self.working_dir.iter().map(|it| (Path::new("working_dir"), it.changes()));
+        changes.chain(own).filter(|it| it.1.is_dir()).collect()
     }
 
     /// Returns the directory with the container's changes to its image, outside the volumes.
@@ -217,10 +223,12 @@ impl Volumes {
         self.with_free_space(|volumes| {
             volumes.disk.tree.clear().during("create the disk")?;
             if boot.container.is_none() {
-                create_disk_layout(&volumes.disk.tree, host, owner).during("create the disk")?;
+                create_disk_layout(&volumes.disk.tree, host, boot, owner)
+                    .during("create the disk")?;
             }
             volumes.files.clear();
             volumes.mounted.clear();
+            volumes.working_dir = None;
             volumes.disk.imported = 0;
             volumes.imports.retain(|path, _| in_memory(path).is_some());
             volumes.install(host, boot).map(drop)
@@ -341,9 +349,14 @@ impl Volumes {
         if let Some(container) = &boot.container {
             return self.install_image(host, boot, container, owner);
         }
+        if let (Some(path), None) = (&boot.working_dir, &self.working_dir) {
+            self.working_dir =
+                Layers::mount_host_directory(host, &host.locate(path), boot.limits.disk).ok();
+        }
         let files = list_files(boot, &|name| Ok(Path::new("srv").join(name)))?;
         let files = self.install_files(files, owner)?;
-        let mut added = imports::select(&boot.referenced, &host.snapshot);
+        let mut added =
+            imports::select(&boot.referenced, &host.snapshot, boot.working_dir.is_some());
         added.retain(|path, import| {
             let is_new = match (self.imports.get(path), import) {
                 (None, _) | (Some(Import::Bind { .. }), Import::Directory { .. }) => true,
@@ -501,11 +514,14 @@ fn write_file(
     Ok(())
 }
 
-fn create_disk_layout(disk: &Tree, host: &Host, owner: Owner) -> io::Result<()> {
+fn create_disk_layout(disk: &Tree, host: &Host, boot: &Boot, owner: Owner) -> io::Result<()> {
     disk.create_directory(Path::new("srv"), 0o755, owner)?;
     disk.create_directory(Path::new("tmp"), 0o1777, Owner::default())?;
     disk.create_directory(Path::new("var"), 0o755, Owner::default())?;
-    host.var.create_in(disk)?;
+    // Only servers need the directories of `/var`, which take longer to create than a test runs.
+    if boot.working_dir.is_none() {
+        host.var.create_in(disk)?;
+    }
     match disk.create_directory(Path::new("var/tmp"), 0o1777, Owner::default()) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
         result => result,

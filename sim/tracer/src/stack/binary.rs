@@ -32,6 +32,7 @@ pub(super) struct Binary {
     debug: Option<Elf>,
     pub(super) go: Option<GoTable>,
     lines: OnceCell<Option<addr2line::Context<Slice>>>,
+    pub(super) sync_sites: OnceCell<Vec<super::SyncSite>>,
 }
 
 struct Symbol {
@@ -67,7 +68,13 @@ impl Binary {
     fn new(elf: Elf) -> Binary {
         let has_lines = section(&elf, ".debug_info").is_some();
         let debug = if has_lines { None } else { read_debug_file(&elf) };
-        Binary { go: GoTable::find(&elf), elf, debug, lines: OnceCell::new() }
+        Binary {
+            go: GoTable::find(&elf),
+            elf,
+            debug,
+            lines: OnceCell::new(),
+            sync_sites: OnceCell::new(),
+        }
     }
 
     /// Returns the address and the contents of a section.
@@ -109,6 +116,34 @@ impl Binary {
             });
         }
         addresses.into_iter().filter_map(|address| self.offset_of(address)).collect()
+    }
+
+    /// Returns the addresses of the functions with a wanted symbol, and of their entries in the
+    /// GOT. A separate debug file is ignored, because it must not change a run.
+    pub(super) fn find_callees(&self, is_wanted: &dyn Fn(&str) -> bool) -> Vec<u64> {
+        let mut functions = Vec::new();
+        if let Ok(Some((symbols, names))) = self.elf.symbol_table() {
+            for symbol in symbols.iter().filter(|it| it.st_symtype() == STT_FUNC) {
+                if !symbol.is_undefined() && names.get(symbol.st_name as usize).is_ok_and(is_wanted)
+                {
+                    functions.push(symbol.st_value);
+                }
+            }
+        }
+        functions.sort_unstable();
+        let Ok(Some((symbols, names))) = self.elf.dynamic_symbol_table() else { return functions };
+        let mut callees = functions.clone();
+        for header in self.elf.section_headers().into_iter().flatten() {
+            for entry in self.elf.section_data_as_relas(&header).into_iter().flatten() {
+                let symbol = symbols.get(entry.r_sym as usize);
+                if symbol.and_then(|it| names.get(it.st_name as usize)).is_ok_and(is_wanted)
+                    || functions.binary_search(&entry.r_addend.cast_unsigned()).is_ok()
+                {
+                    callees.push(entry.r_offset);
+                }
+            }
+        }
+        callees
     }
 
     pub(super) fn find_variable(&self, name: &str) -> Option<u64> {

@@ -4,6 +4,7 @@
 use super::binary::{Elf, section};
 use crate::frame::SourceLine;
 use crate::node::sdk_detection::find;
+use std::ops::Range;
 
 /// The table's magic bytes on 64-bit systems, and the offset of the flags in a function's entry.
 /// The first format is that of Go 1.20 and later, the second that of Go 1.18 and 1.19.
@@ -96,6 +97,15 @@ impl GoTable {
                 files.push((function.name().unwrap_or_default().replace("%2e", "."), source.path));
             }
         }
+    }
+
+    /// Returns each function's name and addresses, and whether it is written in assembly.
+    pub(super) fn list_functions(&self) -> impl Iterator<Item = (&'static str, Range<u64>, bool)> {
+        (0..self.word(COUNT).unwrap_or(0)).map_while(|index| {
+            let function = self.function(index)?;
+            let end = self.text + self.word(self.word(FUNCTIONS)? + 8 * (index + 1))? as u64;
+            Some((function.name()?, function.entry()?..end, function.has_flag(ASSEMBLY)))
+        })
     }
 
     pub(super) fn function_at(&self, address: u64) -> Option<GoFunction<'_>> {

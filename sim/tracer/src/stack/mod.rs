@@ -6,6 +6,7 @@ mod go;
 mod goroutines;
 mod maps;
 mod sites;
+mod sync_sites;
 mod unwind;
 
 #[cfg(test)]
@@ -13,6 +14,7 @@ mod tests;
 
 pub(crate) use maps::{Mapping, read_mappings};
 pub(crate) use sites::KnownStacks;
+pub(crate) use sync_sites::{Operation, OperationKind, SyncSite};
 
 use crate::arch::Registers;
 use crate::frame::Frame;

@@ -31,7 +31,7 @@ fn main() -> ExitCode {
         ["events", file, seed] => run(file, seed, Some(&mut EventPrinter)),
         [
             "run" | "sweep" | "merge" | "shrink" | "explain" | "worker" | "inspect" | "replay"
-            | "report" | "export" | "pack" | "doctor" | "verify",
+            | "report" | "export" | "pack" | "doctor" | "verify" | "exec",
             ..,
         ] => squall_cli::main(&Catalogue::new().with_protocols([squall_programs::subject()])),
         ["sleep"] => sleep(),

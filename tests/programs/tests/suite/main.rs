@@ -21,6 +21,7 @@ mod crash_states;
 mod differential;
 mod disk;
 mod excerpts;
+mod exec;
 mod exits;
 mod ext4;
 mod extension;
@@ -66,6 +67,7 @@ const MODULES: &[&[Test]] = &[
     differential::TESTS,
     disk::TESTS,
     excerpts::TESTS,
+    exec::TESTS,
     exits::TESTS,
     ext4::TESTS,
     extension::TESTS,

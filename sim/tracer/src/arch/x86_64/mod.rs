@@ -1,9 +1,11 @@
 //! Everything that depends on x86-64: registers, trapped instructions and the vDSO.
 
 pub(crate) mod cpu_model;
+mod decoder;
 mod instructions;
 mod vdso;
 
+pub(crate) use decoder::decode_operations;
 pub(crate) use instructions::{
     BREAKPOINT, Instruction, TRAP_CPUID, can_have_breakpoint, is_atomic,
 };
@@ -110,6 +112,11 @@ impl Registers {
     pub(crate) fn with_instruction_pointer(mut self, address: u64) -> Registers {
         self.set(libc::RIP, address);
         self
+    }
+
+    /// Returns the registers from before the breakpoint that has just stopped the thread.
+    pub(crate) fn before_breakpoint(self) -> Registers {
+        self.advanced(-1)
     }
 
     pub(crate) fn advanced(mut self, bytes: i64) -> Registers {

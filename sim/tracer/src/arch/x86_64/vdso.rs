@@ -39,7 +39,10 @@ const MONOTONIC: usize = 2;
 const MICROSECONDS: usize = 4;
 const BUDGET: usize = 5;
 const CPU: usize = 6;
-const WORDS: usize = 7;
+/// The nanoseconds that each `clock_gettime` takes, and their sum that the clocks still lack.
+const READ_COST: usize = 7;
+const READ_TIME: usize = 8;
+const WORDS: usize = 9;
 
 std::arch::global_asm!(
     include_str!("vdso.s"),
@@ -49,6 +52,8 @@ std::arch::global_asm!(
     microseconds = const MICROSECONDS * 8,
     budget = const BUDGET * 8,
     cpu = const CPU * 8,
+    read_cost = const READ_COST * 8,
+    read_time = const READ_TIME * 8,
     wall_clocks = const 1 << libc::CLOCK_REALTIME | 1 << libc::CLOCK_REALTIME_COARSE
         | 1 << libc::CLOCK_TAI,
     monotonic_clocks = const 1 << libc::CLOCK_MONOTONIC | 1 << libc::CLOCK_MONOTONIC_RAW
@@ -89,7 +94,19 @@ impl ClockPage {
         unsafe { self.0.as_ref() }
     }
 
-    pub(crate) fn set(&self, Clock { monotonic, wall }: Clock) {
+    /// Prepares the page for a request. If `charges_reads`, each `clock_gettime` takes 1 ns.
+    pub(crate) fn set(&self, clock: Clock, charges_reads: bool) {
+        self.set_time(clock);
+        self.words()[BUDGET].store(READ_BUDGET, Relaxed);
+        self.words()[READ_COST].store(charges_reads.into(), Relaxed);
+    }
+
+    /// Returns the nanoseconds that clock reads have taken since the previous call.
+    pub(crate) fn take_read_time(&self) -> u64 {
+        self.words()[READ_TIME].swap(0, Relaxed).clamp(0, READ_BUDGET) as u64
+    }
+
+    pub(crate) fn set_time(&self, Clock { monotonic, wall }: Clock) {
         const SECOND: u64 = 1_000_000_000;
         let words = self.words();
         for (index, nanos) in [(WALL, wall), (MONOTONIC, monotonic)] {
@@ -97,7 +114,6 @@ impl ClockPage {
             words[index + 1].store((nanos % SECOND) as i64, Relaxed);
         }
         words[MICROSECONDS].store((wall % SECOND / 1000) as i64, Relaxed);
-        words[BUDGET].store(READ_BUDGET, Relaxed);
     }
 
     pub(crate) fn set_cpu(&self, cpu: u32) {

@@ -22,8 +22,14 @@ squall_vdso_code:
     mov ecx, {monotonic_clocks}
     bt ecx, edi
     jnc 3f
-2:  mov rdx, [rax]
-    mov rcx, [rax + 8]
+2:  mov rcx, [rip + .Lclock + {read_time}]
+    add rcx, [rip + .Lclock + {read_cost}]
+    mov [rip + .Lclock + {read_time}], rcx
+    add rcx, [rax + 8]
+    mov edx, 999999999
+    cmp rcx, rdx
+    cmova rcx, rdx
+    mov rdx, [rax]
     mov [rsi], rdx
     mov [rsi + 8], rcx
     xor eax, eax

@@ -1,0 +1,137 @@
+//! The host files of `squall exec`: the program, the repros and the outputs that were asked for.
+
+use crate::host::console::Console;
+use crate::host::exit::CliError;
+use squall_explore::files::format_write_error;
+use std::fs;
+use std::io;
+use std::path::{Component, Path, PathBuf};
+
+fn write_error(path: &Path) -> impl Fn(io::Error) -> CliError {
+    move |error| CliError::Usage(format_write_error(path, &error))
+}
+
+/// Returns a file name that resembles `text`, and differs for different texts.
+pub(super) fn file_stem(text: &str) -> String {
+    let is_plain = |char: char| char.is_ascii_alphanumeric() || "_.".contains(char);
+    let plain = text.replace(|char| !is_plain(char), "-");
+    let tail = plain[plain.len().saturating_sub(60)..].trim_start_matches('-');
+    if tail == text {
+        return plain;
+    }
+    let fnv1a = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    format!("{tail}-{:08x}", text.bytes().fold(0x811c_9dc5, fnv1a))
+}
+
+/// Returns the absolute path of a program, as a shell finds it.
+pub(super) fn locate(program: &str, console: &Console<'_>) -> Result<PathBuf, CliError> {
+    let search = if program.contains('/') { None } else { (console.environment)("PATH") };
+    let search = search.unwrap_or_default();
+    let found = std::env::split_paths(&search).map(|it| it.join(program)).find(|it| it.is_file());
+    let found = found.and_then(|path| std::path::absolute(path).ok());
+    found.ok_or_else(|| CliError::Usage(format!("there is no program {program}")))
+}
+
+/// The directory with the repros of one working directory. By default it is in the user's cache,
+/// because a new file in the working directory can change a run.
+pub(super) struct Store {
+    directory: PathBuf,
+    /// The copy of a temporary test binary, which is removed unless a repro needs it.
+    program: Option<PathBuf>,
+    /// Each output's path below the node's kept files, and its path on the host.
+    pub(super) outputs: Vec<(PathBuf, PathBuf)>,
+}
+
+impl Store {
+    pub(super) fn new(
+        out: Option<&str>,
+        working_dir: &Path,
+        console: &Console<'_>,
+    ) -> Result<Store, CliError> {
+        let variable = |name| (console.environment)(name).filter(|it| !it.is_empty());
+        let cache = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")? + "/.cache"));
+        let top = out.map(String::from).or_else(|| Some(cache? + "/squall/exec"));
+        let top = top.ok_or_else(|| CliError::Usage("HOME is not set; pass --out DIR".into()))?;
+        let directory = working_dir.join(top).join(file_stem(&working_dir.to_string_lossy()));
+        fs::create_dir_all(&directory).map_err(write_error(&directory))?;
+        Ok(Store { directory, program: None, outputs: Vec::new() })
+    }
+
+    /// Returns a path of `program` that outlasts `go test`, which deletes its build directory.
+    pub(super) fn preserve(&mut self, program: PathBuf) -> Result<PathBuf, CliError> {
+        if !program.iter().any(|part| part.to_string_lossy().starts_with("go-build")) {
+            return Ok(program);
+        }
+        let copy = self.directory.join(program.file_name().unwrap_or_default());
+        let partial = copy.with_added_extension(std::process::id().to_string());
+        fs::copy(&program, &partial)
+            .and_then(|_| fs::rename(&partial, &copy))
+            .map_err(write_error(&copy))?;
+        Ok(self.program.insert(copy).clone())
+    }
+
+    pub(super) fn add_output(&mut self, path: &str, working_dir: &Path) -> Result<(), CliError> {
+        let target = working_dir.join(path);
+        match target.strip_prefix(working_dir) {
+            Ok(inner) if !inner.components().any(|part| part == Component::ParentDir) => {
+                self.outputs.push((Path::new("working_dir").join(inner), target));
+                Ok(())
+            }
+            _ => Err(CliError::Usage(format!("--output {path}: not in the working directory"))),
+        }
+    }
+
+    /// Returns the directory in which a run must keep the node's files, if there are outputs.
+    pub(super) fn keep_directory(&self) -> Option<String> {
+        let path = self.directory.join(format!("files.{}", std::process::id()));
+        (!self.outputs.is_empty()).then(|| path.to_string_lossy().into_owned())
+    }
+
+    /// Copies the outputs of the latest run that has kept its files to the host.
+    pub(super) fn deliver_outputs(&self, console: &mut Console<'_>) -> Result<(), CliError> {
+        let Some(kept) = self.keep_directory() else { return Ok(()) };
+        for (source, target) in &self.outputs {
+            let source = Path::new(&kept).join("n1").join(source);
+            if source.exists() {
+                copy_tree(&source, target).map_err(write_error(target))?;
+            } else {
+                let target = target.display();
+                console
+                    .eprint_line(&format!("squall: warning: the command did not write {target}"));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn repro_path(&self, name: &str, seed: u64) -> Result<String, CliError> {
+        // A concurrent command removes the directory if it is empty.
+        fs::create_dir_all(&self.directory).map_err(write_error(&self.directory))?;
+        Ok(format!("{}/{}-{seed}.json", self.directory.display(), file_stem(name)))
+    }
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        if let Some(kept) = self.keep_directory() {
+            let _ = fs::remove_dir_all(kept);
+        }
+        if let Some(program) = &self.program
+            && fs::read_dir(&self.directory).is_ok_and(|entries| entries.count() == 1)
+        {
+            let _ = fs::remove_file(program);
+        }
+        let _ = fs::remove_dir(&self.directory);
+    }
+}
+
+fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {
+    if source.is_file() {
+        target.parent().map_or(Ok(()), fs::create_dir_all)?;
+        return fs::write(target, fs::read(source)?);
+    }
+    for entry in fs::read_dir(source)? {
+        let name = entry?.file_name();
+        copy_tree(&source.join(&name), &target.join(name))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,225 @@
+//! `squall exec`: runs a command as the driver of a generated scenario.
+//!
+//! The whole command runs first. Each test of a Go or Rust test binary then gets runs of its own,
+//! so that a panic or a hang hides no other test, and a repro contains only one.
+
+mod files;
+mod harness;
+mod runner;
+mod scenario;
+
+use crate::catalogue::Catalogue;
+use crate::host::console::{Console, ignore_broken_pipe};
+use crate::host::exit::{CliError, Exit};
+use crate::ops::limits::{SearchLimits, job_count};
+use crate::ops::{inputs, repro_file};
+use crate::options::{SearchArgs, heading};
+use crate::output::formatting::{format_count, shell_quote};
+use files::Store;
+use harness::Harness;
+use runner::{Failure, Runner, Trial, Unit};
+use scenario::Template;
+use squall_explore::prefix_cache::PrefixCache;
+use squall_explore::repro::StoredRepro;
+use std::ops::RangeInclusive;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// Arguments of `squall exec`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct ExecArgs {
+    /// The program and its arguments.
+    #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
+    command: Vec<String>,
+    /// The only seed, in decimal or hex (0x…); by default 0.
+    #[arg(long, value_name = "N", help_heading = heading::SELECTION)]
+    #[arg(conflicts_with_all = ["seeds", "time_limit"])]
+    seed: Option<String>,
+    /// A number of seeds or a range, such as 100 or 100..200. With --for, the default is all.
+    #[arg(long, value_name = "N|RANGE", help_heading = heading::SELECTION)]
+    seeds: Option<String>,
+    /// Repeat a Go or Rust test binary as a whole, instead of each test on its own.
+    #[arg(long, help_heading = heading::SELECTION)]
+    together: bool,
+    /// Override a key of the generated scenario, such as config.programs.node.limits.cpus=2.
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SELECTION)]
+    sets: Vec<String>,
+    /// The longest stall of a thread at a synchronisation site.
+    #[arg(long, value_name = "TIME", default_value = "10ms", help_heading = heading::SEARCH)]
+    max_stall: String,
+    /// Stall no thread.
+    #[arg(long, conflicts_with = "max_stall", help_heading = heading::SEARCH)]
+    no_stalls: bool,
+    /// Delay each packet between the command's own sockets by this long.
+    #[arg(long, value_name = "TIME", help_heading = heading::SEARCH)]
+    loopback_latency: Option<String>,
+    /// Set a variable, or take its current value, and store that value in repros.
+    #[arg(long = "env", value_name = "NAME[=VALUE]", help_heading = heading::FILES)]
+    variables: Vec<String>,
+    /// Let what the command writes to this path in the working directory reach the host.
+    #[arg(long = "output", value_name = "PATH", help_heading = heading::FILES)]
+    outputs: Vec<String>,
+    /// The directory for repros; by default ~/.cache/squall/exec.
+    #[arg(long, value_name = "DIR", help_heading = heading::FILES)]
+    out: Option<String>,
+    /// Fail a run that has not ended after this much simulated time.
+    #[arg(long, value_name = "TIME", default_value = "10m", help_heading = heading::EXECUTION)]
+    timeout: String,
+    /// Treat a run as spinning if it computes for this long without blocking.
+    #[arg(long, value_name = "TIME", default_value = "20s", help_heading = heading::EXECUTION)]
+    handler_timeout: String,
+    #[command(flatten)]
+    search: SearchArgs,
+}
+
+impl ExecArgs {
+    fn parse_seeds(&self) -> Result<RangeInclusive<u64>, CliError> {
+        match (&self.seed, &self.seeds) {
+            (Some(seed), _) => inputs::parse_seed(seed).map(|seed| seed..=seed),
+            (None, Some(range)) => inputs::parse_seed_range(range),
+            (None, None) if self.search.time_limit.is_some() => Ok(0..=u64::MAX),
+            (None, None) => Ok(0..=0),
+        }
+    }
+}
+
+pub(crate) fn exec(
+    catalogue: &Catalogue,
+    options: &ExecArgs,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let missing = || CliError::Usage("this program has no protocol `programs`".to_string());
+    let subject = catalogue.subject("programs").ok_or_else(missing)?;
+    let (mut seeds, jobs) = (options.parse_seeds()?, job_count(options.search.jobs)?);
+    let timeout = inputs::parse_duration("--handler-timeout", &options.handler_timeout)?;
+    let stop = SearchLimits::from_args(&options.search, timeout, console)?.stop_condition(console);
+    let directory = std::env::current_dir()
+        .map_err(|error| CliError::Usage(format!("cannot read the working directory: {error}")))?;
+    let template = Template::new(subject, options, &directory, console)?;
+    let mut store = Store::new(options.out.as_deref(), &directory, console)?;
+    let program = store.preserve(files::locate(&options.command[0], console)?)?;
+    let (mut command, harness) = (options.command.clone(), Harness::detect(&program));
+    command[0] = program.to_string_lossy().into_owned();
+    if harness == Some(Harness::Go) {
+        store.outputs = harness::redirect_go_outputs(&mut command);
+    }
+    options.outputs.iter().try_for_each(|path| store.add_output(path, &directory))?;
+
+    let _scope = PrefixCache::default().enter();
+    let (mut runner, keep) = (Runner::new(&template, timeout), store.keep_directory());
+    let name = program.file_name().unwrap_or_default().to_string_lossy();
+    let whole = Unit::new(&template, &name, command.clone())?;
+    let first = runner.run(&whole, *seeds.start(), keep.as_deref())?;
+    whole.count(&first);
+    let has_more_runs = seeds.start() < seeds.end() || first.exit_code != 0;
+    let mut tests = Vec::new();
+    if let Some(harness) = harness.filter(|_| has_more_runs && !options.together) {
+        tests = list_tests(harness, &command, &template, &mut runner)?;
+    }
+    let units = if tests.is_empty() {
+        seeds.next();
+        std::slice::from_ref(&whole)
+    } else {
+        &tests
+    };
+    runner.run_all(units, seeds, jobs, &stop)?;
+
+    let failures = list_failures(&whole, &tests);
+    let trials = failures.iter().map(|(failure, _)| &failure.first);
+    let failed = trials.min_by_key(|trial| (!trial.has_verdict(), trial.plan.seed));
+    let shown = if first.exit_code == 0 { failed.unwrap_or(&first) } else { &first };
+    if keep.is_some() && tests.is_empty() && shown.plan.seed != first.plan.seed {
+        runner.run(&whole, shown.plan.seed, keep.as_deref())?;
+    }
+    print_output(shown, console)?;
+    for (failure, runs) in &failures {
+        report_failure(failure, *runs, &mut runner, &store, console)?;
+    }
+    store.deliver_outputs(console)?;
+    if has_more_runs {
+        print_totals(units, failures.len(), console);
+    }
+    match shown.exit_code {
+        _ if (console.interrupted)() => Ok(Exit::Interrupted),
+        0 => Ok(Exit::Fine),
+        code => Err(CliError::CommandFailed(code)),
+    }
+}
+
+/// Returns a unit for each test, or none if the command must run as a whole.
+fn list_tests<'a>(
+    harness: Harness,
+    command: &[String],
+    template: &Template<'a>,
+    runner: &mut Runner<'_, 'a>,
+) -> Result<Vec<Unit<'a>>, CliError> {
+    let Some(list) = harness.list_command(command) else { return Ok(Vec::new()) };
+    let listing = runner.run(&Unit::new(template, "list", list)?, 0, None)?;
+    if listing.exit_code != 0 {
+        return Ok(Vec::new());
+    }
+    let names = harness.parse_list(&listing.stdout());
+    names.iter().map(|name| Unit::new(template, name, harness.select(command, name))).collect()
+}
+
+/// Returns each failure with the number of runs of its unit. A failure of the whole command is
+/// left out if the same test also fails on its own.
+fn list_failures<'a>(whole: &Unit<'a>, tests: &[Unit<'a>]) -> Vec<(Failure, u64)> {
+    let mut all: Vec<(Failure, u64)> = Vec::new();
+    for unit in tests.iter().chain([whole]) {
+        let mut own = unit.failures.lock().expect("no job has panicked").clone();
+        own.retain(|failure| all.iter().all(|(other, _)| other.name != failure.name));
+        squall_engine::sorted::sort_small_by_key(&mut own, |failure| failure.name.clone());
+        all.extend(own.into_iter().map(|failure| (failure, unit.runs.load(Relaxed))));
+    }
+    all
+}
+
+fn print_output(trial: &Trial, console: &mut Console<'_>) -> Result<(), CliError> {
+    for chunk in &trial.output {
+        let stream = if chunk.is_stderr { &mut *console.err } else { &mut *console.out };
+        ignore_broken_pipe(stream.write_all(&chunk.bytes).and_then(|()| stream.flush()))?;
+    }
+    for warning in &trial.outcome.oversights {
+        if ["refused-syscall", "not-repeatable"].contains(&&*warning.reason) {
+            console.eprint_line(&format!("squall: warning: {}", warning.sentence));
+        }
+    }
+    Ok(())
+}
+
+/// Saves the repro of a failure, and prints its rate and the command that replays it.
+fn report_failure(
+    Failure { name, count, first }: &Failure,
+    runs: u64,
+    runner: &mut Runner<'_, '_>,
+    store: &Store,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let (seed, runs) = (first.plan.seed, format_count(runs, "run"));
+    let (repro, is_repeated) = runner.record_repro(first);
+    let path = store.repro_path(name, seed)?;
+    repro_file::write(&path, &StoredRepro::new(repro, false))?;
+    let verb = if first.has_verdict() { "failed" } else { "had no verdict" };
+    console.eprint_line(&format!(
+        "squall: {name} {verb} in {count} of {runs}, first with seed {seed}"
+    ));
+    for line in first.message().replace("; ", "\n").lines() {
+        console.eprint_line(&format!("    {line}"));
+    }
+    if !is_repeated {
+        console.eprint_line("  warning: a second run differed, so this failure may not replay");
+    }
+    console.eprint_line(&format!("  replay: {} run {}", console.program, shell_quote(&path)));
+    Ok(())
+}
+
+fn print_totals(units: &[Unit<'_>], failures: usize, console: &mut Console<'_>) {
+    let runs = format_count(units.iter().map(|unit| unit.runs.load(Relaxed)).sum(), "run");
+    let subject = match units {
+        [unit] => unit.name.clone(),
+        _ => format_count(units.len() as u64, "test"),
+    };
+    let failed = format_count(failures as u64, "failure");
+    let hint = if failures > 0 { "; `explain REPRO` shows the stalls that one needs" } else { "" };
+    console.eprint_line(&format!("squall: {runs} of {subject}, {failed}{hint}"));
+}

@@ -1,0 +1,119 @@
+//! Generates the scenario that runs a command as the driver of one node.
+
+use super::ExecArgs;
+use crate::host::console::{Console, tomorrow};
+use crate::host::exit::CliError;
+use crate::ops::inputs::parse_duration;
+use crate::output::toml::{quote, quote_all};
+use squall_engine::scenario::Document;
+use squall_engine::subject::{Planner, Subject};
+use squall_explore::repro::Origin;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+const NAME: &str = "exec";
+/// The variables that differ between two commands of a shell, or name a directory to write to.
+const DROPPED_VARIABLES: [&str; 6] = ["_", "OLDPWD", "SHLVL", "TMPDIR", "GOTMPDIR", "GOCOVERDIR"];
+/// The variables that `go test` and cargo set. A replay from a shell needs their values.
+const STORED_VARIABLES: [&str; 4] = ["PATH", "LD_LIBRARY_PATH", "CARGO", "OUT_DIR"];
+const STORED_PREFIXES: [&str; 3] = ["CARGO_MANIFEST_", "CARGO_PKG_", "CARGO_BIN_EXE_"];
+const YIELD_AT_ALL_SITES: &str = r#"config.programs.node.limits.yield_at=["{sync}"]"#;
+
+/// A scenario without the driver's name and command.
+pub(super) struct Template<'a> {
+    pub(super) subject: &'a dyn Subject,
+    text: String,
+    sets: Vec<String>,
+}
+
+/// Keeps a scenario from reading a part of `text` as a placeholder.
+fn escape(text: &str) -> String {
+    text.replace('{', "{brace}")
+}
+
+impl<'a> Template<'a> {
+    pub(super) fn new(
+        subject: &'a dyn Subject,
+        options: &ExecArgs,
+        directory: &Path,
+        console: &Console<'_>,
+    ) -> Result<Template<'a>, CliError> {
+        let directory = directory.to_string_lossy();
+        let mut lines = vec![
+            "format = 1".to_string(),
+            r#"scenario = { protocol = "programs", duration = "1ms", calm = "0s" }"#.to_string(),
+            "cluster = { nodes = 1, clients = 0 }".to_string(),
+            format!("clocks.start = \"{}\"", tomorrow()),
+            r#"checks.always = ["drivers", "assertions"]"#.to_string(),
+            "\n[config.programs.node]".to_string(),
+            format!("working_dir = {}", quote(&directory)),
+        ];
+        lines.extend(format_environment(options, &directory, console)?);
+        let duration = |flag, text: &str| parse_duration(flag, text).map(|_| quote(text));
+        if options.no_stalls {
+            lines.push("limits.cpus = 2".to_string());
+        } else {
+            let longest = duration("--max-stall", &options.max_stall)?;
+            lines.push(format!("limits.stall_sync = {longest}"));
+        }
+        if let Some(latency) = &options.loopback_latency {
+            lines.push(format!("loopback_latency = {}", duration("--loopback-latency", latency)?));
+        }
+        lines.push("\n[[config.drivers]]\non = \"n1\"".to_string());
+        lines.push(format!("within = {}", duration("--timeout", &options.timeout)?));
+        Ok(Template { subject, text: lines.join("\n"), sets: options.sets.clone() })
+    }
+
+    /// Returns the planner for a command, and the origin of its repros without a seed. With
+    /// `yields`, time passes at all synchronisation sites.
+    pub(super) fn instantiate(
+        &self,
+        name: &str,
+        command: &[String],
+        yields: bool,
+    ) -> Result<(Planner<'a>, Origin), CliError> {
+        let words: Vec<String> = command.iter().map(|word| escape(word)).collect();
+        let text =
+            format!("{}\nname = {}\ncommand = {}\n", self.text, quote(name), quote_all(&words));
+        let mut sets = self.sets.clone();
+        sets.extend(yields.then(|| YIELD_AT_ALL_SITES.to_string()));
+        let mut document = Document::parse(NAME, &text)?;
+        sets.iter().try_for_each(|set| document.set(set))?;
+        let origin = Origin { scenario: NAME.to_string(), seed: String::new(), sets, text };
+        Ok((Planner::new(self.subject, document)?, origin))
+    }
+}
+
+/// Returns the lines that set `environment` and `inherit`.
+fn format_environment(
+    options: &ExecArgs,
+    directory: &str,
+    console: &Console<'_>,
+) -> Result<Vec<String>, CliError> {
+    let mut names: Vec<String> =
+        std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).collect();
+    names.sort();
+    let mut stored = BTreeMap::from([("PWD".to_string(), directory.to_string())]);
+    for name in &names {
+        if STORED_VARIABLES.contains(&&**name)
+            || STORED_PREFIXES.iter().any(|it| name.starts_with(it))
+        {
+            stored.extend((console.environment)(name).map(|value| (name.clone(), value)));
+        }
+    }
+    for setting in &options.variables {
+        let unset = || CliError::Usage(format!("--env {setting}: no such variable is set"));
+        match setting.split_once('=') {
+            Some((name, value)) => stored.insert(name.to_string(), value.to_string()),
+            None => {
+                stored.insert(setting.clone(), (console.environment)(setting).ok_or_else(unset)?)
+            }
+        };
+    }
+    names.retain(|name| !stored.contains_key(name) && !DROPPED_VARIABLES.contains(&&**name));
+    let mut lines = vec![format!("inherit = {}", quote_all(&names))];
+    for (name, value) in &stored {
+        lines.push(format!("environment.{} = {}", quote(name), quote(&escape(value))));
+    }
+    Ok(lines)
+}

@@ -1,0 +1,25 @@
+//! Gives the output and the exit code of a run's command to `squall exec`.
+
+use squall::console_tap::{Chunk, ConsoleTap};
+use squall_tracer::TracerHandle;
+use squall_tracer::ipc::{Response, Stream};
+
+/// Returns the tap of this thread, if it has one, and lets that end the tracer.
+pub(super) fn connect(tracer: &TracerHandle) -> Option<ConsoleTap> {
+    let (tap, tracer) = (ConsoleTap::current()?, tracer.clone());
+    tap.state().terminate = Some(Box::new(move || tracer.terminate()));
+    Some(tap)
+}
+
+pub(super) fn record(tap: &ConsoleTap, response: &Response) {
+    let mut state = tap.state();
+    for output in &response.output {
+        let is_stderr = output.stream == Stream::Stderr;
+        if is_stderr || output.stream == Stream::Stdout {
+            state.output.push(Chunk { is_stderr, bytes: output.bytes.clone() });
+        }
+    }
+    if let Some((_, status)) = response.exits.first() {
+        state.exit_code.get_or_insert(status.shell_code());
+    }
+}

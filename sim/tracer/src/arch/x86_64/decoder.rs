@@ -1,0 +1,42 @@
+//! Decodes machine code to find the instructions at which threads synchronise.
+
+use crate::stack::{Operation, OperationKind};
+use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind};
+
+/// Returns the atomic instructions, spin hints, calls and jumps in the `code` at `start`, or `None`
+/// if some of its bytes are not instructions.
+pub(crate) fn decode_operations(code: &[u8], start: u64) -> Option<Vec<Operation>> {
+    let mut decoder = Decoder::with_ip(64, code, start, DecoderOptions::NONE);
+    let (mut instruction, mut operations) = (Instruction::default(), Vec::new());
+    let mut address = start;
+    while decoder.can_decode() {
+        decoder.decode_out(&mut instruction);
+        let next = instruction.next_ip();
+        match instruction.mnemonic() {
+            Mnemonic::INVALID => return None,
+            // A stub of the PLT begins at the landing pad before its jump.
+            Mnemonic::Endbr64 => continue,
+            _ => {}
+        }
+        if let Some(kind) = classify(&instruction) {
+            operations.push(Operation { address, next, kind });
+        }
+        address = next;
+    }
+    Some(operations)
+}
+
+fn classify(instruction: &Instruction) -> Option<OperationKind> {
+    let is_direct = instruction.op0_kind() == OpKind::NearBranch64;
+    let slot =
+        || instruction.is_ip_rel_memory_operand().then(|| instruction.memory_displacement64());
+    match instruction.mnemonic() {
+        Mnemonic::Call if is_direct => Some(OperationKind::Call(instruction.near_branch64())),
+        _ if is_direct => Some(OperationKind::Jump(instruction.near_branch64())),
+        Mnemonic::Call => slot().map(OperationKind::Call),
+        Mnemonic::Jmp => slot().map(OperationKind::Jump),
+        Mnemonic::Pause => Some(OperationKind::SpinHint),
+        Mnemonic::Xchg if instruction.op0_kind() == OpKind::Memory => Some(OperationKind::Atomic),
+        _ => instruction.has_lock_prefix().then_some(OperationKind::Atomic),
+    }
+}

@@ -1,0 +1,97 @@
+//! Charges virtual time for *steps*, which are trapped syscalls and breakpoints, and ends a run in
+//! which a loop never blocks.
+//!
+//! Steps put the node's clocks ahead of the simulator's, which catch up while the node is idle.
+
+use super::Node;
+use super::dispatch::Flow;
+use super::process::Tid;
+use super::scheduler::{Interruption, Wait};
+use crate::error::Error;
+use crate::ipc::Clock;
+use crate::stack::stack_of;
+
+/// A thread sleeps after this many passes of polling sites. With a prime, the sleeps fall on each
+/// site of a loop in turn, and so not always within its lock.
+const PASSES_PER_SLEEP: u64 = 61;
+/// The sleeps grow until a pass takes this many steps, which is about its cost on the host.
+const STEPS_PER_PASS_MAX: u64 = 16;
+const STEP_TIME_MIN: u64 = 1_000;
+/// A node may be busy for this many nanoseconds on end.
+const BUSY_MAX: u64 = 15_000_000_000;
+/// A busy period ends if no thread has to be put to sleep for the time of this many steps.
+const IDLE_STEPS: u64 = 10_000;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Steps {
+    /// The nanoseconds by which the node's clocks are ahead of those in the latest request.
+    lead: u64,
+    /// The monotonic times at which the latest busy period began, and at which it ends.
+    busy_since: u64,
+    busy_until: u64,
+    /// The thread that has exceeded [`BUSY_MAX`].
+    runaway: Option<Tid>,
+}
+
+impl Node {
+    pub(super) fn has_step_limit(&self) -> bool {
+        self.boot.preemption.step_time > 0 || super::sync_sites::searches_all_files(&self.boot)
+    }
+
+    /// Returns the node's clocks at the start of a request that has the clocks `requested`.
+    pub(super) fn catch_up(&mut self, requested: Clock) -> Clock {
+        let elapsed = requested.monotonic.abs_diff(self.clock.monotonic - self.steps.lead);
+        let lead = self.steps.lead.saturating_sub(elapsed);
+        self.steps.lead = lead;
+        Clock { monotonic: requested.monotonic + lead, wall: requested.wall + lead }
+    }
+
+    pub(super) fn charge_step(&mut self) {
+        let (step_time @ 1.., Some(page)) = (self.boot.preemption.step_time, &self.clock_page)
+        else {
+            return;
+        };
+        let nanos = step_time + page.take_read_time();
+        self.steps.lead += nanos;
+        self.clock =
+            Clock { monotonic: self.clock.monotonic + nanos, wall: self.clock.wall + nanos };
+        page.set_time(self.clock);
+        self.scheduler.expire(self.clock);
+    }
+
+    pub(super) fn pass_poll_site(&mut self, tid: Tid) -> Flow {
+        self.thread_mut(tid).site_polls += 1;
+        let passes = self.threads[&tid].site_polls;
+        if !passes.is_multiple_of(PASSES_PER_SLEEP) {
+            return Flow::Continue;
+        }
+        let steps = (passes / PASSES_PER_SLEEP).min(STEPS_PER_PASS_MAX);
+        let nanos = PASSES_PER_SLEEP * steps * self.boot.preemption.step_time.max(STEP_TIME_MIN);
+        if steps == STEPS_PER_PASS_MAX {
+            self.record_busy(tid, nanos);
+        }
+        self.charge_cpu_time(self.threads[&tid].pid, nanos);
+        self.sleep(tid, nanos, Wait::new(Interruption::Never));
+        Flow::EndTurn
+    }
+
+    /// Records that a thread is put to sleep for `nanos` because it does not block.
+    pub(super) fn record_busy(&mut self, tid: Tid, nanos: u64) {
+        let now = self.clock.monotonic;
+        if !(self.steps.busy_since..=self.steps.busy_until).contains(&now) {
+            self.steps.busy_since = now;
+        }
+        let idle = IDLE_STEPS * self.boot.preemption.step_time.max(STEP_TIME_MIN);
+        self.steps.busy_until = now + nanos + idle;
+        if now - self.steps.busy_since > BUSY_MAX && self.has_step_limit() {
+            self.steps.runaway = Some(tid);
+        }
+    }
+
+    pub(super) fn check_step_limit(&self) -> Result<(), Error> {
+        let Some(thread) = self.steps.runaway.and_then(|tid| self.threads.get(&tid)) else {
+            return Ok(());
+        };
+        Err(Error::StepLimit { nanos: BUSY_MAX, stack: stack_of(&thread.tracee) })
+    }
+}

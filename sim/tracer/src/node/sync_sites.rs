@@ -1,0 +1,164 @@
+//! Stalls threads at a random subset of their program's synchronisation sites, and lets time pass
+//! at the sites of loops that poll.
+//!
+//! A breakpoint costs as much as a syscall, so a site loses its breakpoint after a few passes,
+//! until the next round. That does not depend on which stalls a delay script keeps.
+
+use super::Node;
+use super::delay_script::Site;
+use super::dispatch::Flow;
+use super::preemption::Delay;
+use super::process::Tid;
+use super::run::Turn;
+use crate::arch::BREAKPOINT;
+use crate::ipc::Boot;
+use crate::ptrace::Failure;
+use crate::random::Random;
+use crate::stack::{ProcessCode, SyncSite};
+use std::ops::Range;
+
+const STREAM: u64 = u64::from_be_bytes(*b"syncsite");
+/// The percentages of sites that a boot can arm. All are equally likely.
+const DENSITIES: [u64; 4] = [3, 10, 30, 30];
+/// The numbers of passes in one round at which an armed site can stall.
+const WINDOWS: [u64; 5] = [1, 2, 4, 8, 16];
+/// The length of a round, as a multiple of the longest stall.
+const ROUND_STALLS: u64 = 100;
+
+#[derive(Clone, Copy, Debug)]
+struct ArmedSite {
+    address: u64,
+    site: SyncSite,
+    /// The byte of code that the breakpoint has replaced.
+    original: u8,
+    /// One of [`WINDOWS`], or 0 for a site that only polls.
+    window: u64,
+    /// The passes of the window that are left in this round.
+    left: u64,
+    /// The passes within all windows so far.
+    passes: u64,
+}
+
+/// The armed sites of one process.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ArmedSites {
+    /// Sorted by address.
+    all: Vec<ArmedSite>,
+    /// The monotonic time at which the next round begins, once a site has used up its window.
+    next_round: Option<u64>,
+}
+
+/// Returns true if the sites of all programs and libraries are needed, and not only those of Go.
+pub(super) fn searches_all_files(boot: &Boot) -> bool {
+    boot.preemption.sync_stall > 0 || boot.preemption.yields_at_all_sites
+}
+
+/// Returns the percentage of sites at which threads stall until the next boot.
+fn draw_density(boot: &Boot) -> u64 {
+    let mut random = Random::keyed(&[boot.seed, STREAM]);
+    if boot.preemption.sync_stall > 0 { random.choose(&DENSITIES) } else { 0 }
+}
+
+impl Node {
+    /// Arms sites in the code that has just been mapped at `range`.
+    pub(super) fn arm_sync_sites(&mut self, tid: Tid, range: &Range<u64>) -> Result<(), Failure> {
+        if !self.has_step_limit() {
+            return Ok(());
+        }
+        let (thread, boot) = (&self.threads[&tid], &self.boot);
+        let process = self.processes.get_mut(&thread.pid).expect("a live thread has a process");
+        let all = &mut process.sync_sites.all;
+        all.retain(|armed| !range.contains(&armed.address));
+        let code = ProcessCode::read(thread.tracee.host_tid).private_within(range);
+        let density = draw_density(boot);
+        for mapping in code.mappings() {
+            for mut site in code.sync_sites(mapping, !searches_all_files(boot)) {
+                let mut random = Random::keyed(&[boot.seed, STREAM, site.offset]);
+                let window = if random.below(100) < density { random.choose(&WINDOWS) } else { 0 };
+                site.is_poll |= boot.preemption.yields_at_all_sites;
+                if (window > 0 || site.is_poll)
+                    && let Some(address) = mapping.address_of(site.offset)
+                    && let original = thread.tracee.replace_code_byte(address, BREAKPOINT)?
+                    && original != BREAKPOINT
+                {
+                    let armed =
+                        ArmedSite { address, site, original, window, left: window, passes: 0 };
+                    all.insert(all.partition_point(|other| other.address < address), armed);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the spent sites of a thread's process a new window, if their round is over.
+    pub(super) fn begin_due_round(&mut self, tid: Tid) -> Result<(), Failure> {
+        let (thread, now) = (&self.threads[&tid], self.clock.monotonic);
+        let process = self.processes.get_mut(&thread.pid).expect("a live thread has a process");
+        let ArmedSites { all, next_round } = &mut process.sync_sites;
+        if next_round.take_if(|start| *start <= now).is_none() {
+            return Ok(());
+        }
+        // `munmap` is not intercepted, so a library may be gone.
+        let code = ProcessCode::read(thread.tracee.host_tid);
+        for armed in all.iter_mut().filter(|armed| armed.left == 0 && armed.window > 0) {
+            let mut files = code.mappings().iter().filter(|mapping| mapping.has_file());
+            if files.any(|file| file.address_of(armed.site.offset) == Some(armed.address)) {
+                armed.left = armed.window;
+                thread.tracee.replace_code_byte(armed.address, BREAKPOINT)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the index of the armed site at `address` in a thread's process.
+    pub(super) fn find_sync_site(&self, tid: Tid, address: u64) -> Option<usize> {
+        let all = &self.processes[&self.threads[&tid].pid].sync_sites.all;
+        all.binary_search_by_key(&address, |armed| armed.address).ok()
+    }
+
+    /// Handles a thread that is about to execute the instruction of an armed site.
+    pub(super) fn pass_sync_site(
+        &mut self,
+        tid: Tid,
+        index: usize,
+        turn: &mut Turn,
+    ) -> Result<Flow, Failure> {
+        let pid = self.threads[&tid].pid;
+        let ArmedSite { address, site, original, left, .. } =
+            self.processes[&pid].sync_sites.all[index];
+        // A delayed thread resumes at the breakpoint, and so reaches it a second time.
+        let was_delayed = self.thread_mut(tid).delayed_at.take() == Some(address);
+        let is_counted = left > 0 && !was_delayed;
+        let mut flow = if is_counted { self.stall_in_window(tid, index) } else { Flow::Continue };
+        if flow == Flow::Continue && site.is_poll && !was_delayed {
+            flow = self.pass_poll_site(tid);
+        }
+        let thread = self.thread_mut(tid);
+        if left == u64::from(is_counted) && !site.is_poll {
+            thread.tracee.replace_code_byte(address, original)?;
+        } else if flow == Flow::EndTurn {
+            thread.delayed_at = Some(address);
+        } else {
+            turn.unhandled_stop = thread.tracee.step_over_breakpoint(address, original)?;
+        }
+        Ok(flow)
+    }
+
+    /// Counts a pass, and stalls at one or two of those in a window on average. Goroutines move
+    /// between threads, so the draw does not depend on the thread.
+    fn stall_in_window(&mut self, tid: Tid, index: usize) -> Flow {
+        let round = self.boot.preemption.sync_stall.saturating_mul(ROUND_STALLS);
+        let round_end = self.clock.monotonic.saturating_add(round);
+        let sites = &mut self.process_mut(self.threads[&tid].pid).sync_sites;
+        let armed = &mut sites.all[index];
+        (armed.left, armed.passes) = (armed.left - 1, armed.passes + 1);
+        let ArmedSite { site, window, left, passes, .. } = *armed;
+        if left == 0 {
+            sites.next_round.get_or_insert(round_end);
+        }
+        let mut random = Random::keyed(&[self.boot.seed, STREAM, site.offset, passes]);
+        let stalls = random.below(window + 1) < 2 && self.threads.len() > 1;
+        let drawn = stalls.then(|| Delay::draw_stall(self.boot.preemption.sync_stall, &mut random));
+        self.apply_delay(tid, Site::Sync(site.offset), drawn)
+    }
+}

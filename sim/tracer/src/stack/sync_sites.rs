@@ -1,0 +1,178 @@
+//! Finds the synchronisation sites of an executable or a library.
+//!
+//! A breakpoint in data would corrupt the program, so only the functions in Go's function table or
+//! in `.eh_frame` are searched, and only if all of their bytes are instructions.
+
+use super::binary::{Binary, Slice};
+use super::go::GoTable;
+use super::{Mapping, ProcessCode};
+use crate::arch::{can_have_breakpoint, decode_operations};
+use addr2line::gimli::{BaseAddresses, CieOrFde, EhFrame, LittleEndian, UnwindSection};
+use std::ops::Range;
+
+/// The beginnings of the names of the Go functions whose calls are sites.
+const GO_CALLEES: [&str; 9] = [
+    "runtime.chansend",
+    "runtime.chanrecv",
+    "runtime.closechan",
+    "runtime.select",
+    "runtime.newproc",
+    "sync.(",
+    "sync/atomic.",
+    "time.Sleep",
+    "internal/poll.(*FD).",
+];
+/// The Go packages without sites. In FIPS mode, `crypto` verifies a hash of its own code.
+const GO_EXCLUDED: [&str; 10] = [
+    "runtime.",
+    "runtime/",
+    "internal/",
+    "crypto/",
+    "reflect.",
+    "syscall.",
+    "testing.",
+    "fmt.",
+    "log.",
+    "sync.",
+];
+/// The parts of the symbols of C and Rust whose calls are sites. Unoptimised Rust inlines nothing.
+const NATIVE_CALLEES: [&str; 5] = ["pthread_", "sem_post", "sem_wait", "3std4sync", "4sync6atomic"];
+
+/// An instruction that may be a site or form a loop.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Operation {
+    pub(crate) address: u64,
+    /// The address of the following instruction.
+    pub(crate) next: u64,
+    pub(crate) kind: OperationKind,
+}
+
+/// The address in a call or a jump is that of its target, or of the GOT entry with the target.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum OperationKind {
+    Atomic,
+    SpinHint,
+    Call(u64),
+    Jump(u64),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SyncSite {
+    /// The instruction's offset in its file.
+    pub(crate) offset: u64,
+    /// Whether the site is a spin hint, or a `select` with a `default` in a loop.
+    pub(crate) is_poll: bool,
+}
+
+/// What to search in a file.
+#[derive(Default)]
+struct Targets {
+    functions: Vec<Range<u64>>,
+    /// The sorted addresses whose calls are sites.
+    callees: Vec<u64>,
+    /// The callees that return at once if they would have to wait.
+    polls: Vec<u64>,
+    /// The callees that start or wake a goroutine, after which there is a second site.
+    wakers: Vec<u64>,
+}
+
+impl ProcessCode {
+    /// Returns the sites in the file of `mapping`. A tracer searches each file once.
+    pub(crate) fn sync_sites(&self, mapping: &Mapping, only_go: bool) -> Vec<SyncSite> {
+        match Binary::load(self.host_pid, mapping) {
+            Some(binary) if binary.go.is_some() || !only_go => {
+                binary.sync_sites.get_or_init(|| find_sites(&binary)).clone()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
+
+fn find_sites(binary: &Binary) -> Vec<SyncSite> {
+    let Some((start, text)) = binary.section(".text") else { return Vec::new() };
+    let Some(text_offset) = binary.offset_of(start) else { return Vec::new() };
+    let code = |from: u64, to: u64| {
+        text.get(from.checked_sub(start)? as usize..to.checked_sub(start)? as usize)
+    };
+    let targets = binary.go.as_ref().map_or_else(|| native_targets(binary), go_targets);
+    let mut sites: Vec<SyncSite> = Vec::new();
+    for &Range { start: entry, end } in &targets.functions {
+        let operations = code(entry, end).and_then(|code| decode_operations(code, entry));
+        let operations = operations.unwrap_or_default();
+        let mut add = |address: u64, is_poll| {
+            if address < end && code(address, end).is_some_and(can_have_breakpoint) {
+                let offset = address - start + text_offset;
+                sites.pop_if(|last| last.offset == offset);
+                sites.push(SyncSite { offset, is_poll });
+            }
+        };
+        for (index, &Operation { address, next, kind }) in operations.iter().enumerate() {
+            // Go jumps back to a function's entry after growing the stack, which is no loop.
+            let closes_loop = |later: &Operation| match later.kind {
+                OperationKind::Jump(to) => entry < to && to <= address,
+                _ => false,
+            };
+            match kind {
+                OperationKind::Atomic => add(address, false),
+                OperationKind::SpinHint => add(address, true),
+                OperationKind::Call(callee) if targets.callees.binary_search(&callee).is_ok() => {
+                    let is_poll = targets.polls.contains(&callee);
+                    add(address, is_poll && operations[index..].iter().any(closes_loop));
+                    if targets.wakers.contains(&callee) {
+                        add(next, false);
+                    }
+                }
+                OperationKind::Call(_) | OperationKind::Jump(_) => {}
+            }
+        }
+    }
+    sites
+}
+
+fn go_targets(table: &GoTable) -> Targets {
+    let mut targets = Targets::default();
+    for (name, range, is_assembly) in table.list_functions() {
+        let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|it| name.starts_with(it));
+        if has_prefix(&GO_CALLEES) && !name.starts_with("sync.(*Pool)") {
+            targets.callees.push(range.start);
+        }
+        match name {
+            "runtime.selectnbrecv" | "runtime.selectnbsend" => targets.polls.push(range.start),
+            "runtime.newproc" | "runtime.closechan" | "runtime.chansend1" => {
+                targets.wakers.push(range.start);
+            }
+            _ => {}
+        }
+        if !is_assembly && !has_prefix(&GO_EXCLUDED) {
+            targets.functions.push(range);
+        }
+    }
+    targets
+}
+
+fn native_targets(binary: &Binary) -> Targets {
+    let mut callees =
+        binary.find_callees(&|name| NATIVE_CALLEES.iter().any(|it| name.contains(it)));
+    for (start, code) in [".plt", ".plt.sec", ".plt.got"].iter().filter_map(|it| binary.section(it))
+    {
+        for stub in decode_operations(code, start).unwrap_or_default() {
+            if matches!(stub.kind, OperationKind::Jump(slot) if callees.contains(&slot)) {
+                callees.push(stub.address);
+            }
+        }
+    }
+    callees.sort_unstable();
+    let (start, data) = binary.section(".eh_frame").unwrap_or_default();
+    let frames: EhFrame<Slice> = EhFrame::new(data, LittleEndian);
+    let bases = BaseAddresses::default().set_eh_frame(start);
+    let (mut entries, mut functions) = (frames.entries(&bases), Vec::new());
+    while let Ok(Some(entry)) = entries.next() {
+        if let CieOrFde::Fde(partial) = entry
+            && let Ok(function) = partial.parse(EhFrame::cie_from_offset)
+            && !function.is_signal_trampoline()
+        {
+            functions.push(function.initial_address()..function.end_address());
+        }
+    }
+    Targets { functions, callees, ..Targets::default() }
+}

@@ -1,0 +1,41 @@
+package sample
+
+import (
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+func TestPanics(t *testing.T) {
+	t.Run("inner", func(t *testing.T) { panic("planted") })
+	t.Run("harmless", func(t *testing.T) {})
+}
+
+func TestBook(t *testing.T) {
+	var seats atomic.Int32
+	var group sync.WaitGroup
+	seats.Store(1)
+	group.Go(func() { Book(&seats) })
+	group.Go(func() { Book(&seats) })
+	group.Wait()
+	if seats.Load() < 0 {
+		t.Error("overbooked")
+	}
+}
+
+func TestHangs(t *testing.T) {
+	<-make(chan bool)
+}
+
+func TestPolls(t *testing.T) {
+	done := make(chan bool)
+	time.AfterFunc(time.Millisecond, func() { close(done) })
+	for {
+		select {
+		case <-done:
+			return
+		default:
+		}
+	}
+}

@@ -1,0 +1,19 @@
+//! A Rust test binary for `squall exec`.
+
+#[test]
+fn case_aborts() {
+    std::process::abort();
+}
+
+#[test]
+fn case_hangs() {
+    std::thread::park();
+}
+
+#[test]
+fn case_passes() {}
+
+#[test]
+fn unselected() {
+    panic!("the filter was lost");
+}

@@ -1,0 +1,149 @@
+//! Tests of `squall exec`, of synchronisation sites and of the time that steps take.
+
+use crate::harness::{TRIAL, compiled, create_empty_dir};
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::LazyLock;
+
+tests![
+    command_sees_its_directory_and_environment_but_writes_only_outputs,
+    race_at_an_atomic_is_found_replayed_and_explained,
+    deadlock_shows_the_blocked_threads,
+    spinning_threads_let_time_pass_up_to_a_limit,
+    round_trip_takes_its_steps_and_the_loopback_latency,
+    extra_syscall_does_not_move_later_stalls,
+    rust_tests_continue_after_a_crash_and_a_hang,
+    bad_options_are_one_error,
+];
+
+static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/unit_test.c"));
+
+const LIMITS: &str = "--set=config.programs.node.limits";
+
+struct Project(PathBuf);
+
+#[derive(Debug)]
+struct Output {
+    out: String,
+    err: String,
+}
+
+impl Project {
+    fn new(name: &str) -> Project {
+        let directory = create_empty_dir(&format!("exec-{name}")).join("project");
+        fs::create_dir(&directory).unwrap();
+        Project(directory)
+    }
+
+    #[track_caller]
+    fn squall(&self, code: i32, arguments: &[&str]) -> Output {
+        let mut command = Command::new(TRIAL);
+        command.env("XDG_CACHE_HOME", self.0.with_file_name("cache")).env("TOKEN", "hunter2");
+        let result = command.current_dir(&self.0).args(arguments).output().unwrap();
+        let [out, err] = [result.stdout, result.stderr].map(|it| String::from_utf8(it).unwrap());
+        assert_eq!(result.status.code(), Some(code), "{out}{err}");
+        Output { out, err }
+    }
+}
+
+impl Output {
+    #[track_caller]
+    fn assert_has(&self, text: &str) -> &Output {
+        assert!(self.out.contains(text) || self.err.contains(text), "{}{}", self.out, self.err);
+        self
+    }
+
+    fn repro(&self) -> &str {
+        let line = self.err.lines().find(|line| line.starts_with("  replay: ")).unwrap();
+        line.rsplit(' ').next().unwrap()
+    }
+}
+
+fn command_sees_its_directory_and_environment_but_writes_only_outputs() {
+    let project = Project::new("files");
+    fs::write(project.0.join("input"), "old").unwrap();
+    let script = "cat input; printf ' {ip} %s' ${#TOKEN}; echo new | tee input report >&2; exit 5";
+    let output = project.squall(5, &["exec", "--output=report", "sh", "-c", script]);
+    assert!(output.out == "old {ip} 7" && output.err.starts_with("new\nsquall: "), "{output:?}");
+    let read = |path: &str| fs::read_to_string(project.0.join(path)).unwrap();
+    assert_eq!([read("input"), read("report")], ["old", "new\n"]);
+    assert!(!read(output.repro()).contains("hunter2"));
+    assert!(read(project.squall(1, &["exec", "--env=TOKEN", "false"]).repro()).contains("hunter2"));
+    assert_eq!(project.squall(0, &["exec", "sh", "-c", "sleep 9999 &"]).err, "");
+}
+
+fn race_at_an_atomic_is_found_replayed_and_explained() {
+    let project = Project::new("race");
+    project.squall(0, &["exec", "--seeds=5", "--no-stalls", &PROGRAM, "race"]);
+    let found = project.squall(9, &["exec", "--seeds=60", &PROGRAM, "race"]);
+    assert_eq!(found.assert_has(" of 60 runs, first with seed ").out, "overbooked\n");
+    assert_eq!(project.squall(1, &["run", found.repro()]).assert_has("overbooked").err, "");
+    let explained = project.squall(0, &["explain", "--no-shrink", found.repro()]);
+    explained.assert_has("      work (").assert_has("the shortest stall that still fails");
+}
+
+fn deadlock_shows_the_blocked_threads() {
+    let project = Project::new("deadlock");
+    let found = project.squall(1, &["exec", "--seeds=60", "--timeout=2s", &PROGRAM, "deadlock"]);
+    found.assert_has("did not end within 2s").assert_has(" waits in work (");
+    project.squall(0, &["exec", "--seeds=20", &PROGRAM, "ordered"]);
+}
+
+fn spinning_threads_let_time_pass_up_to_a_limit() {
+    let project = Project::new("spin");
+    assert_eq!(project.squall(0, &["exec", &PROGRAM, "spin"]).out, "done\n");
+    let all_sites = format!("{LIMITS}.yield_at=['{{sync}}']");
+    project.squall(0, &["exec", "--no-stalls", &all_sites, &PROGRAM, "hammer"]);
+    let endless =
+        project.squall(4, &["exec", &format!("{LIMITS}.step_time=1ms"), &PROGRAM, "forever"]);
+    endless.assert_has("without blocking, in work (");
+    project.squall(4, &["run", endless.repro()]);
+}
+
+fn round_trip_takes_its_steps_and_the_loopback_latency() {
+    let project = Project::new("ping");
+    let micros = |option: &str| {
+        let output = project.squall(0, &["exec", "--no-stalls", option, &PROGRAM, "ping"]);
+        output.out.parse::<u64>().unwrap() / 1_000
+    };
+    assert_eq!(micros("--"), 4);
+    assert_eq!(micros(&format!("{LIMITS}.step_time=0s")), 0);
+    assert!((20_000..20_010).contains(&micros("--loopback-latency=10ms")));
+}
+
+fn extra_syscall_does_not_move_later_stalls() {
+    let (project, limits) =
+        (Project::new("draws"), format!("{LIMITS}={{stall='50%',step_time='0s'}}"));
+    let plain = project.squall(0, &["exec", &limits, &PROGRAM, "stalls"]).out;
+    assert_eq!(project.squall(0, &["exec", &limits, &PROGRAM, "stalls", "extra"]).out, plain);
+    assert_ne!(project.squall(0, &["exec", "--seed=1", &limits, &PROGRAM, "stalls"]).out, plain);
+}
+
+fn rust_tests_continue_after_a_crash_and_a_hang() {
+    let project = Project::new("rust");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/libtest.rs");
+    let mut rustc = Command::new("rustc");
+    rustc.args(["--test", "-Cstrip=debuginfo", source, "--out-dir"]).arg(&project.0);
+    assert!(rustc.status().unwrap().success());
+    let command = ["exec", "--no-stalls", "--seeds=2", "--timeout=1s", "./libtest", "case_"];
+    let output = project.squall(134, &command);
+    output.assert_has("case_aborts failed in 2 of 2 runs").assert_has("6 runs of 3 tests");
+    output
+        .assert_has("case_hangs failed in 2 of 2 runs")
+        .assert_has("waits in libtest::case_hangs");
+    assert!(!output.err.contains("case_passes failed"), "{output:?}");
+}
+
+fn bad_options_are_one_error() {
+    let project = Project::new("usage");
+    for (argument, message) in [
+        ("no-such-program", "there is no program no-such-program"),
+        ("--output=../x", "--output ../x: not in the working directory"),
+        ("--env=NO_SUCH_VARIABLE", "no such variable is set"),
+        ("--max-stall=0s", "--max-stall 0s: must be longer than 0s"),
+        (&format!("{LIMITS}.step_time=1s"), "must be at most 1ms"),
+    ] {
+        project.squall(2, &["exec", argument, "true"]).assert_has(message);
+    }
+}
