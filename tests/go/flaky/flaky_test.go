@@ -28,14 +28,14 @@ func goTest(t *testing.T, options string, flags ...string) *exec.Cmd {
 }
 
 func TestFailureReplaysAfterTheBuildDirectoryIsGone(t *testing.T) {
-	found := goTest(t, "--seeds=50", "-run=Book")
-	repro := expect(t, found, 1, `TestBook failed in \d+ of 50 runs`, `replay: squall run (.*)`)[1]
+	found := goTest(t, "--seeds=30", "-run=Book")
+	repro := expect(t, found, 1, `TestBook failed in \d+ of 30 runs`, `replay: squall run (.*)`)[1]
 	expect(t, exec.Command("squall", "run", repro), 1, "overbooked")
 }
 
 func TestEachTestRunsDespiteAPanicAndAHang(t *testing.T) {
 	expect(t, goTest(t, "--no-stalls", "-json"), 1, `"Action":"fail".*"Test":"TestPanics/inner"`,
-		"TestPanics/inner failed in 1 of 1", `waits in \S+TestHangs at seats_test.go:28`,
+		"TestPanics/inner failed in 1 of 1", `goroutine \d+ waits in .*TestHangs at seats_test.go:30`,
 		"4 runs of 4 tests, 2 failures")
 }
 

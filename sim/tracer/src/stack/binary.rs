@@ -82,6 +82,13 @@ impl Binary {
         section(&self.elf, name)
     }
 
+    /// Returns the contents of the file from `address` to the end of its segment.
+    pub(super) fn bytes_at(&self, address: u64) -> Option<&'static [u8]> {
+        let mut segments = self.elf.segments()?.iter().filter(|it| it.p_type == PT_LOAD);
+        let segment = segments.find(|it| address.wrapping_sub(it.p_vaddr) < it.p_filesz)?;
+        self.elf.segment_data(&segment).ok()?.get((address - segment.p_vaddr) as usize..)
+    }
+
     pub(super) fn address_of(&self, offset: u64) -> Option<u64> {
         let mut segments = self.elf.segments()?.iter().filter(|it| it.p_type == PT_LOAD);
         let segment = segments.find(|it| offset.wrapping_sub(it.p_offset) < it.p_filesz)?;
@@ -159,7 +166,11 @@ impl Binary {
         outer.is_inlined = false;
         if let Some(function) = self.go.as_ref().and_then(|go| go.function_at(address)) {
             outer.function = function.name().map(str::to_string);
-            outer.source = outer.source.or_else(|| function.source_line(address));
+            if outer.source.is_none() {
+                let call_site;
+                (frames, call_site) = function.inlined_calls(self, address, base).unwrap_or((frames, address));
+                outer.source = function.source_line(call_site);
+            }
         }
         if outer.function.is_none() {
             let mut name = None;

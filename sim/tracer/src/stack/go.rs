@@ -1,8 +1,8 @@
 //! Go's function table (`pclntab`), which even a stripped Go program has. The layout follows
 //! `pcHeader`, `functab` and `_func` in Go's runtime, from Go 1.18.
 
-use super::binary::{Elf, section};
-use crate::frame::SourceLine;
+use super::binary::{Binary, Elf, section};
+use crate::frame::{Frame, SourceLine};
 use crate::node::sdk_detection::find;
 use std::ops::Range;
 
@@ -29,7 +29,15 @@ const NAME: usize = 4;
 const PC_TO_SP: usize = 16;
 const PC_TO_FILE: usize = 20;
 const PC_TO_LINE: usize = 24;
+const PC_TABLE_COUNT: usize = 28;
 const UNIT: usize = 32;
+/// From Go 1.20, the entry ends with the offsets of more tables, and then with those of its data.
+const PC_TABLES: usize = 44;
+const INLINING_TABLE: usize = 2;
+const INLINING_DATA: usize = 3;
+const INLINED_CALLS_MAX: usize = 32;
+/// The index of the word of `runtime.moduledata` that has the base address of functions' data.
+const MODULE_DATA_BASE: usize = 40;
 
 // The flags of a function.
 const TOP_FRAME: u8 = 1;
@@ -153,6 +161,33 @@ impl GoFunction<'_> {
         let file = self.table.word(self.table.word(UNITS)? + 4 * index)?;
         let path = self.table.string(FILES, file)?.to_string();
         Some(SourceLine { path, line: self.value(PC_TO_LINE, address)? })
+    }
+
+    /// Returns a copy of `base` for each call that is inlined at `address`, and an address on the
+    /// line of the outermost one. Returns `None` if the program has another layout than Go 1.20.
+    pub(super) fn inlined_calls(self, binary: &Binary, mut address: u64, base: &Frame) -> Option<(Vec<Frame>, u64)> {
+        let tables = self.field(PC_TABLE_COUNT)?;
+        if tables <= INLINING_TABLE || self.table.flags_offset != FORMATS[0].1 {
+            return None;
+        }
+        // `runtime.moduledata` begins with the address of the function table.
+        let (_, data) = binary.section(".go.module").or_else(|| binary.section(".noptrdata"))?;
+        let module = &data[find(data, &binary.section(SECTIONS[0])?.0.to_le_bytes())?..];
+        let start = u64::from_le_bytes(*module.as_chunks().0.get(MODULE_DATA_BASE)?);
+        let offset = self.field(PC_TABLES + 4 * (tables + INLINING_DATA))?;
+        let tree = binary.bytes_at(start.checked_add(offset as u64)?)?;
+        let (calls, mut frames) = (tree.as_chunks::<4>().0.as_chunks::<4>().0, Vec::new());
+        while let Some(index) = self.value(PC_TABLES + 4 * INLINING_TABLE, address) {
+            let [_, name, parent, _] = calls.get(index as usize)?.map(u32::from_le_bytes);
+            let function = Some(self.table.string(NAMES, name as usize)?.to_string());
+            let source = self.source_line(address);
+            frames.push(Frame { function, source, is_inlined: true, ..base.clone() });
+            address = self.entry()? + u64::from(parent);
+            if frames.len() > INLINED_CALLS_MAX || self.table.function_at(address)?.at != self.at {
+                return None;
+            }
+        }
+        Some((frames, address))
     }
 
     /// Looks up an address in one of the function's tables. A table is a list of varint pairs: a

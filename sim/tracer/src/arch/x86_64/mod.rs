@@ -5,7 +5,7 @@ mod decoder;
 mod instructions;
 mod vdso;
 
-pub(crate) use decoder::decode_operations;
+pub(crate) use decoder::{decode_operations, loaded_addresses};
 pub(crate) use instructions::{
     BREAKPOINT, Instruction, TRAP_CPUID, can_have_breakpoint, is_atomic,
 };

@@ -25,7 +25,9 @@ func TestBook(t *testing.T) {
 }
 
 func TestHangs(t *testing.T) {
-	<-make(chan bool)
+	var mutex sync.Mutex
+	mutex.Lock()
+	mutex.Lock()
 }
 
 func TestPolls(t *testing.T) {
