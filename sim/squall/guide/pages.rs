@@ -8,6 +8,7 @@ pages! {
     "start here" {
         first_protocol "first-protocol": "a tutorial: write a protocol, find a bug in it, fix it"
         services "services": "a tutorial: test your own service, in Go or any other language"
+        exec "exec": "a tutorial: find and replay races in the tests that you already have"
         running "running": "run a scenario and read the result"
     }
     "scenarios" {

@@ -13,7 +13,7 @@ impl Random {
         Random(key.iter().fold(0, |state, part| Random(state ^ part).next()))
     }
 
-    pub(crate) fn choose(&mut self, values: &[u64]) -> u64 {
+    pub(crate) fn choose<T: Copy>(&mut self, values: &[T]) -> T {
         values[self.below(values.len() as u64) as usize]
     }
 

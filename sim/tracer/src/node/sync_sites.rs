@@ -18,8 +18,9 @@ use crate::stack::{ProcessCode, SyncSite};
 use std::ops::Range;
 
 const STREAM: u64 = u64::from_be_bytes(*b"syncsite");
-/// The percentages of sites that a boot can arm. All are equally likely.
-const DENSITIES: [u64; 4] = [3, 10, 30, 30];
+/// A boot draws one of these percentages of sites, each with a divisor of the longest stall. Many
+/// long stalls would add up to a program's timeouts.
+const INTENSITIES: [(u64, u64); 4] = [(3, 1), (10, 1), (30, 2), (100, 4)];
 /// The numbers of passes in one round at which an armed site can stall.
 const WINDOWS: [u64; 5] = [1, 2, 4, 8, 16];
 /// The length of a round, as a multiple of the longest stall.
@@ -53,10 +54,11 @@ pub(super) fn searches_all_files(boot: &Boot) -> bool {
     boot.preemption.sync_stall > 0 || boot.preemption.yields_at_all_sites
 }
 
-/// Returns the percentage of sites at which threads stall until the next boot.
-fn draw_density(boot: &Boot) -> u64 {
-    let mut random = Random::keyed(&[boot.seed, STREAM]);
-    if boot.preemption.sync_stall > 0 { random.choose(&DENSITIES) } else { 0 }
+/// Returns the percentage of sites at which threads stall, and the longest stall of this boot.
+fn draw_intensity(boot: &Boot) -> (u64, u64) {
+    let (density, divisor) = Random::keyed(&[boot.seed, STREAM]).choose(&INTENSITIES);
+    let longest = boot.preemption.sync_stall;
+    (if longest > 0 { density } else { 0 }, longest / divisor)
 }
 
 impl Node {
@@ -70,7 +72,7 @@ impl Node {
         let all = &mut process.sync_sites.all;
         all.retain(|armed| !range.contains(&armed.address));
         let code = ProcessCode::read(thread.tracee.host_tid).private_within(range);
-        let density = draw_density(boot);
+        let (density, _) = draw_intensity(boot);
         for mapping in code.mappings() {
             for mut site in code.sync_sites(mapping, !searches_all_files(boot)) {
                 let mut random = Random::keyed(&[boot.seed, STREAM, site.offset]);
@@ -157,8 +159,9 @@ impl Node {
             sites.next_round.get_or_insert(round_end);
         }
         let mut random = Random::keyed(&[self.boot.seed, STREAM, site.offset, passes]);
+        let (_, longest) = draw_intensity(&self.boot);
         let stalls = random.below(window + 1) < 2 && self.threads.len() > 1;
-        let drawn = stalls.then(|| Delay::draw_stall(self.boot.preemption.sync_stall, &mut random));
+        let drawn = stalls.then(|| Delay::draw_stall(longest, &mut random));
         self.apply_delay(tid, Site::Sync(site.offset), drawn)
     }
 }

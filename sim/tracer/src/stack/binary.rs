@@ -168,7 +168,8 @@ impl Binary {
             outer.function = function.name().map(str::to_string);
             if outer.source.is_none() {
                 let call_site;
-                (frames, call_site) = function.inlined_calls(self, address, base).unwrap_or((frames, address));
+                (frames, call_site) =
+                    function.inlined_calls(self, address, base).unwrap_or((frames, address));
                 outer.source = function.source_line(call_site);
             }
         }

@@ -165,7 +165,12 @@ impl GoFunction<'_> {
 
     /// Returns a copy of `base` for each call that is inlined at `address`, and an address on the
     /// line of the outermost one. Returns `None` if the program has another layout than Go 1.20.
-    pub(super) fn inlined_calls(self, binary: &Binary, mut address: u64, base: &Frame) -> Option<(Vec<Frame>, u64)> {
+    pub(super) fn inlined_calls(
+        self,
+        binary: &Binary,
+        mut address: u64,
+        base: &Frame,
+    ) -> Option<(Vec<Frame>, u64)> {
         let tables = self.field(PC_TABLE_COUNT)?;
         if tables <= INLINING_TABLE || self.table.flags_offset != FORMATS[0].1 {
             return None;

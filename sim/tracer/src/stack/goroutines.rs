@@ -59,8 +59,9 @@ impl ProcessCode {
             let binary = Binary::load(self.host_pid, mapping)?;
             let text = binary.go.as_ref()?.text;
             let bias = mapping.address_of(binary.offset_of(text)?)?.wrapping_sub(text);
-            let list = binary.find_variable("runtime.allgs").or_else(|| find_stripped_list(&binary))?;
-Some(list.wrapping_add(bias))
+            let list =
+                binary.find_variable("runtime.allgs").or_else(|| find_stripped_list(&binary))?;
+            Some(list.wrapping_add(bias))
         })?;
         let [start, count]: [u64; 2] = tracee.read(Ptr::new(list)).ok()?;
         let pointers =
@@ -72,7 +73,8 @@ Some(list.wrapping_add(bias))
 /// Finds `runtime.allgs` in a program without symbols, as `go test` builds them. It is the only
 /// global slice whose pointer and length `runtime.forEachG` loads.
 fn find_stripped_list(binary: &Binary) -> Option<u64> {
-    let (_, range, _) = binary.go.as_ref()?.list_functions().find(|it| it.0 == "runtime.forEachG")?;
+    let (_, range, _) =
+        binary.go.as_ref()?.list_functions().find(|it| it.0 == "runtime.forEachG")?;
     let code = binary.bytes_at(range.start)?.get(..range.end.checked_sub(range.start)? as usize)?;
     let loads = loaded_addresses(code, range.start);
     loads.iter().copied().find(|address| loads.contains(&(address + 8)))

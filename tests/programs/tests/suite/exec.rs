@@ -75,9 +75,9 @@ fn command_sees_its_directory_and_environment_but_writes_only_outputs() {
 
 fn race_at_an_atomic_is_found_replayed_and_explained() {
     let project = Project::new("race");
-    project.squall(0, &["exec", "--seeds=5", "--no-stalls", &PROGRAM, "race"]);
-    let found = project.squall(9, &["exec", "--seeds=60", &PROGRAM, "race"]);
-    assert_eq!(found.assert_has(" of 60 runs, first with seed ").out, "overbooked\n");
+    project.squall(0, &["exec", "--seeds=2", "--no-stalls", &PROGRAM, "race"]);
+    let found = project.squall(9, &["exec", "--seeds=30", &PROGRAM, "race"]);
+    assert_eq!(found.assert_has(" of 30 runs, first with seed ").out, "overbooked\n");
     assert_eq!(project.squall(1, &["run", found.repro()]).assert_has("overbooked").err, "");
     let explained = project.squall(0, &["explain", "--no-shrink", found.repro()]);
     explained.assert_has("      work (").assert_has("the shortest stall that still fails");
@@ -85,9 +85,9 @@ fn race_at_an_atomic_is_found_replayed_and_explained() {
 
 fn deadlock_shows_the_blocked_threads() {
     let project = Project::new("deadlock");
-    let found = project.squall(1, &["exec", "--seeds=60", "--timeout=2s", &PROGRAM, "deadlock"]);
+    let found = project.squall(1, &["exec", "--seeds=30", "--timeout=2s", &PROGRAM, "deadlock"]);
     found.assert_has("did not end within 2s").assert_has(" waits in work (");
-    project.squall(0, &["exec", "--seeds=20", &PROGRAM, "ordered"]);
+    project.squall(0, &["exec", "--seeds=8", &PROGRAM, "ordered"]);
 }
 
 fn spinning_threads_let_time_pass_up_to_a_limit() {

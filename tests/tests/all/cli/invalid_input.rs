@@ -51,7 +51,7 @@ fn unknown_name_suggests_closest_match() {
     assert_usage_error("list ofice", "squall: no scenario named `ofice`; see `squall list`");
     assert_usage_error(
         "man rn",
-        "squall: no command named `rn`; the commands are new, run, shrink, explain, replay, \
+        "squall: no command named `rn`; the commands are new, run, exec, shrink, explain, replay, \
          inspect, pack, verify, sweep, merge, report, export, list, describe, check, maelstrom, \
          doctor, bench, schema, completions, man, help",
     );

@@ -20,9 +20,11 @@ use harness::Harness;
 use runner::{Failure, Runner, Trial, Unit};
 use scenario::Template;
 use squall_explore::prefix_cache::PrefixCache;
-use squall_explore::repro::StoredRepro;
+use squall_explore::repro::{FailureRate, Family, StoredRepro};
 use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering::Relaxed;
+
+const RATE_RUNS_MAX: u64 = 2_000;
 
 /// Arguments of `squall exec`.
 #[derive(Clone, Debug, clap::Args)]
@@ -195,10 +197,18 @@ fn report_failure(
     store: &Store,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
+    // A rate is of at most `RATE_RUNS_MAX` runs. Scaling the counts down only lowers its bound.
+    let scale = runs.div_ceil(RATE_RUNS_MAX);
+    let rate =
+        FailureRate::new(Family::Reseeded, (count / scale) as u32, runs.div_ceil(scale) as u32);
     let (seed, runs) = (first.plan.seed, format_count(runs, "run"));
     let (repro, is_repeated) = runner.record_repro(first);
     let path = store.repro_path(name, seed)?;
-    repro_file::write(&path, &StoredRepro::new(repro, false))?;
+    let mut stored = StoredRepro::new(repro, false);
+    if first.has_verdict() {
+        (stored.cause, stored.variants) = (first.outcome.cause.clone(), rate);
+    }
+    repro_file::write(&path, &stored)?;
     let verb = if first.has_verdict() { "failed" } else { "had no verdict" };
     console.eprint_line(&format!(
         "squall: {name} {verb} in {count} of {runs}, first with seed {seed}"

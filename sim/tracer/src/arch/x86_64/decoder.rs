@@ -29,7 +29,8 @@ pub(crate) fn decode_operations(code: &[u8], start: u64) -> Option<Vec<Operation
 /// Returns the addresses of the global variables that the `code` at `start` loads.
 pub(crate) fn loaded_addresses(code: &[u8], start: u64) -> Vec<u64> {
     let instructions = Decoder::with_ip(64, code, start, DecoderOptions::NONE).into_iter();
-    let loads = instructions.filter(|it| it.mnemonic() == Mnemonic::Mov && it.is_ip_rel_memory_operand());
+    let loads =
+        instructions.filter(|it| it.mnemonic() == Mnemonic::Mov && it.is_ip_rel_memory_operand());
     loads.map(|load| load.memory_displacement64()).collect()
 }
 
