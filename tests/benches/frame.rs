@@ -1,5 +1,5 @@
-//! Measures how long the replay viewer takes to open a long run and to render one frame of a large
-//! cluster: `cargo bench -p squall-tests --bench frame`.
+//! Measures how long the replay viewer takes to open a long run, to answer keys in it, and to
+//! render one frame of a large cluster: `cargo bench -p squall-tests --bench frame`.
 //!
 //! The cursor is at a different event in every frame, so no frame is rendered twice.
 
@@ -7,15 +7,21 @@ use cpu_time::ThreadTime;
 use squall_engine::ids::EventId;
 use squall_engine::scenario::Document;
 use squall_engine::subject::{Planner, ProtocolSubject, Subject};
+use squall_explore::repro::Origin;
+use squall_explore::sweep::{Finding, KnownFailures};
 use squall_protocols::raft::Raft;
-use squall_replay::{ColorDepth, Recording, RecordingBuilder, Theme, View, render_frame};
+use squall_replay::{
+    App, Backend, ColorDepth, LoadedRepro, Recording, RecordingBuilder, Runner, Session, Theme,
+    View, Worker, parse_keys, render_frame,
+};
+use std::path::Path;
 use std::time::Duration;
 
 const SCENARIO: &str = include_str!("../../scenarios/raft/steady.toml");
 const FRAME_COUNT: u64 = 200;
 
 fn main() {
-    bench_open();
+    bench_keys(bench_open());
     bench_frames();
 }
 
@@ -34,7 +40,7 @@ fn record_run(overrides: [&str; 3]) -> Recording {
 }
 
 /// Checks that a run of a million events opens in under two seconds.
-fn bench_open() {
+fn bench_open() -> Session<'static> {
     let start = ThreadTime::now();
     let overrides = ["cluster.nodes=5", "limits.events=1000000", "scenario.duration=600s"];
     let recording = record_run(overrides);
@@ -46,6 +52,51 @@ fn bench_open() {
         view.rows.len()
     );
     assert!(elapsed < Duration::from_secs(2), "a run takes too long to open");
+    Session::new(recording, view, None)
+}
+
+/// The backend of a trace, which cannot run plans.
+struct TraceOnly;
+
+impl Backend for TraceOnly {
+    fn with_runner(&self, _: &Recording, _: &Origin, _: &mut dyn FnMut(&mut dyn Runner)) {}
+
+    fn load(&self, _: &Path) -> Result<LoadedRepro, String> {
+        Err("no sweep is open".to_string())
+    }
+
+    fn update_baseline(&self, _: &str, _: &[Finding]) -> Result<KnownFailures, String> {
+        Err("no sweep is open".to_string())
+    }
+
+    fn run_flags(&self) -> Vec<String> {
+        Vec::new()
+    }
+}
+
+/// Checks that the frame after each key, and the one with its result, take less than 100 ms.
+fn bench_keys(session: Session<'_>) {
+    const KEYS: &str = "G:50%<Enter>jkhl,.[]w{}<PgDn><Tab><Tab>z<Tab><Tab><Tab>z>><lt>toocccc\
+        CC/absent<Enter>N<Esc>fmsg:Vote<Enter>GgFLj/x<Enter>L?<Esc>";
+    let theme = Theme { depth: ColorDepth::Palette, ascii: false };
+    let mut times = Vec::new();
+    Worker::scope(&TraceOnly, |worker| {
+        let mut session = session.in_background(worker, None);
+        for key in parse_keys(KEYS).expect("valid keys") {
+            let mut start = ThreadTime::now();
+            session.press(key, 30);
+            for timeout in [Duration::ZERO, Duration::MAX] {
+                session.poll(timeout);
+                assert_eq!(session.render((160, 48), theme).area.width, 160);
+                times.push((start.elapsed(), key));
+                start = ThreadTime::now();
+            }
+        }
+    });
+    times.sort_by_key(|(time, _)| *time);
+    let ((median, _), (max, key)) = (times[times.len() / 2], times[times.len() - 1]);
+    println!("key to frame at 160x48: median {median:?}, max {max:?} for {key:?}");
+    assert!(max < Duration::from_millis(100), "a key takes too long");
 }
 
 fn bench_frames() {

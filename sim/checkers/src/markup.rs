@@ -3,9 +3,15 @@
 
 use std::borrow::Cow;
 use std::fmt::Write;
+use std::sync::OnceLock;
 
 #[doc(hidden)]
 pub use crate::compat::markup::*;
+
+/// Tells a `Debug` implementation whether it writes for people. Other text may affect a simulation,
+/// and must not change.
+#[doc(hidden)]
+pub static IS_FOR_PEOPLE: OnceLock<fn() -> bool> = OnceLock::new();
 
 /// Formats an integer with thousands separators, such as `1,204,551`.
 #[must_use]

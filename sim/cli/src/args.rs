@@ -79,7 +79,7 @@ pub(crate) enum Command {
     Shrink(ShrinkArgs),
     /// Explain what caused a violation and when it became inevitable.
     Explain(ExplainArgs),
-    /// Step through a run in the terminal, starting at its violation.
+    /// Step through a run in the terminal, or browse the failures of a sweep.
     Replay(ReplayArgs),
     /// Show the stacks, cores and files of real programs at any event, or run a command there.
     Inspect(InspectArgs),
@@ -146,6 +146,7 @@ impl Command {
             Command::Shrink(options) => !options.json,
             Command::Verify(options) => !options.json,
             Command::Explain(options) => !options.json,
+            Command::Inspect(_) => true,
             _ => false,
         }
     }

@@ -162,6 +162,14 @@ pub(crate) struct SourceArgs {
     pub(crate) limit: LimitArgs,
 }
 
+/// Describes [`SourceArgs::source`] for a command that also takes the directory of a sweep.
+pub(crate) fn describe_source(argument: clap::Arg) -> clap::Arg {
+    argument.value_name("TRACE|REPRO|NAME|FILE|DIR").help(
+        "A trace file, a repro file, a scenario name or file together with --seed, or the output \
+         directory of a sweep",
+    )
+}
+
 /// A search strategy, wrapped so that clap can parse it by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StrategyName(pub(crate) StrategyKind);

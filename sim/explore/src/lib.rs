@@ -23,14 +23,12 @@ pub use exec::console_tap;
 pub use exec::executor::{Executor, Readers, Run};
 pub use exec::finished_run::FinishedRun;
 pub use exec::log_filter;
-#[doc(hidden)]
-pub use exec::prefix_cache;
 pub use exec::worker_pool::WorkerPool;
 pub use exec::{breakpoint, capture, determinism, isolated, panics, watchdog, worker};
+#[doc(hidden)]
+pub use exec::{job, prefix_cache};
 pub use results::bound_chart;
 pub use results::bounded::BoundedCoverage;
-#[doc(hidden)]
-pub use results::code_coverage;
 pub use results::coverage::{Coverage, MissingCoverage};
 pub use results::crash_coverage::{CrashCounts, CrashCoverage};
 #[doc(hidden)]
@@ -40,6 +38,8 @@ pub use results::tally::{Failures, Tally};
 pub use results::vacuity::Gap;
 pub use results::verdict::RunVerdict;
 pub use results::{causal_history, coverage, fingerprint, story, symptom, vacuity, verdict};
+#[doc(hidden)]
+pub use results::{code_coverage, log_line};
 pub use store::json::pretty;
 pub use store::{files, repro, trace_file};
 

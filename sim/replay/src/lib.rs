@@ -38,4 +38,11 @@ pub use tui::view::{CausalFilter, DiffBase, LaneGrouping, Panel, Prompt, ScreenE
 pub use what_if::{Runner, SavedPlan, WhatIfChange, WhatIfRun};
 
 #[doc(hidden)]
+pub use tui::{
+    background::{Backend, LoadedRepro, Worker},
+    browser::{Browser, sweep::SweepListing},
+    terminal::{App, run_app},
+};
+
+#[doc(hidden)]
 pub use crate::compat::root::*;

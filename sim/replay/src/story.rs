@@ -25,7 +25,21 @@ pub(crate) fn select_story(recording: &Recording) -> Option<Selection> {
             builder.event(&recording.event_with_text(&event), &state);
         }
     }
-    Some(builder.select(&recording.outcome, &recording.operations, &[]))
+    Some(builder.select(&recording.outcome, &recording.operations, &novel_events(recording)))
+}
+
+/// Returns the last few events before the violation that print what no passing run does.
+fn novel_events(recording: &Recording) -> Vec<EventId> {
+    const EVENTS_MAX: usize = 4;
+    let (Some(violation), true) = (recording.violation(), recording.has_programs()) else {
+        return Vec::new();
+    };
+    let lines = recording.log_lines().iter().rev().filter(|it| it.is_novel && it.is_unusual);
+    let mut events: Vec<EventId> =
+        lines.map(|it| it.event).filter(|id| *id <= violation.event).collect();
+    events.dedup();
+    events.truncate(EVENTS_MAX);
+    events
 }
 
 /// Returns the starts of the story's faults that precede its focus, latest first.
@@ -59,7 +73,7 @@ impl RunState for RecordedState<'_> {
     }
 
     fn logs(&self, event: EventId) -> Vec<LogRecord> {
-        self.recording.logs(event)
+        self.recording.logs_and_requests(event)
     }
 
     fn sides(&self, id: NodeId) -> String {

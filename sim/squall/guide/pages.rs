@@ -30,6 +30,7 @@ pages! {
     }
     "many seeds" {
         sweeping "sweeping": "run many seeds, group failures, accept known ones"
+        triage "triage": "browse the failures of a sweep"
         strategies "strategies": "find rare bugs sooner"
         bugs_found "bugs-found": "what the search has found in etcd, NATS and other real systems"
         exhaustive "exhaustive": "try every run with a few lost messages, partitions or crashes"

@@ -95,9 +95,11 @@ pub use squall_engine::sorted;
 pub use squall_engine::subject::{ProtocolSubject, Subject};
 pub use squall_explore::BoundedCoverage;
 #[doc(hidden)]
+pub use squall_explore::story::{RETRANSMITS, RequestRecord};
+#[doc(hidden)]
 pub use squall_explore::watchdog::cleanup;
 #[doc(hidden)]
-pub use squall_explore::{code_coverage, console_tap, prefix_cache};
+pub use squall_explore::{code_coverage, console_tap, job, log_line, prefix_cache};
 pub use tasks::{Alarm, Either, Elapsed, Handle, Message, TaskNode, channel, runtime, task_node};
 #[cfg(feature = "proptest")]
 pub use {check::strategies, proptest};

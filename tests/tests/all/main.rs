@@ -19,4 +19,5 @@ mod logs;
 mod readable;
 mod regressions;
 mod released_api;
+mod shrink_time;
 mod tidy;

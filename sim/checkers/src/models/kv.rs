@@ -13,7 +13,7 @@ use std::fmt;
 pub struct Kv;
 
 /// A key. Keys 0, 1, 2, 3, 4, … are displayed as `x`, `y`, `z`, `k4`, `k5`, …
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Key(pub u32);
 
@@ -63,6 +63,15 @@ impl KvOp {
         match *self {
             KvOp::Read { key } | KvOp::Write { key, .. } | KvOp::Cas { key, .. } => key,
         }
+    }
+}
+
+impl fmt::Debug for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if crate::markup::IS_FOR_PEOPLE.get().is_some_and(|is_for_people| is_for_people()) {
+            return fmt::Display::fmt(self, f);
+        }
+        f.debug_tuple("Key").field(&self.0).finish()
     }
 }
 

@@ -1,22 +1,29 @@
-//! `squall replay`: opens a run in the interactive terminal viewer.
+//! `squall replay`: opens a run, or the failures of a sweep, in the terminal.
 
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs;
-use crate::ops::recording::{LoadedRun, find_sibling_repro, load_run, resolve_event_id};
-use crate::ops::repro_file::planner_from_origin;
-use crate::ops::what_if::ReplayRunner;
-use crate::options::{LogArgs, SourceArgs, heading};
+use crate::ops::recording::{
+    LoadedRun, find_sibling_repro, is_sweep_argument, load_run, prepare_for_people,
+    resolve_event_id,
+};
+use crate::ops::replay_backend::ReplayBackend;
+use crate::options::{LogArgs, SourceArgs, describe_source, heading};
 use crate::output::formatting::shell_quote_path;
 use crate::output::verdict::format_changed_seed;
 use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
-use squall_explore::prefix_cache::PrefixCache;
-use squall_replay::{ColorDepth, MIN_SCREEN_SIZE, Runner, Session, Theme, View, ViewerOptions};
+use squall_replay::{
+    App, Browser, ColorDepth, Key, MIN_SCREEN_SIZE, Session, SweepListing, Theme, View,
+    ViewerOptions, Worker,
+};
+use std::path::Path;
+use std::time::Duration;
 
 /// Arguments of `squall replay`.
 #[derive(Clone, Debug, clap::Args)]
+#[command(mut_arg("source", describe_source))]
 pub(crate) struct ReplayArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
@@ -53,13 +60,54 @@ pub(crate) fn replay(
     let size = parse_screen_size(&options.size)?;
     let keys = squall_replay::parse_keys(&options.keys)
         .map_err(|error| CliError::Usage(format!("--keys {}: {error}", options.keys)))?;
-    if !options.headless && !console.out_is_terminal {
+    let is_sweep = is_sweep_argument(catalogue, &options.source);
+    let has_screen = options.headless || console.out_is_terminal;
+    let is_listing = is_sweep && !has_screen && keys.is_empty();
+    if !has_screen && !is_listing {
         let message = "replay needs a terminal; --headless prints one screen as text";
         return Err(CliError::Usage(message.to_string()));
     }
+    let backend = ReplayBackend {
+        catalogue,
+        source: &options.source,
+        program: console.program.clone(),
+        handler_timeout: options.source.limit.parse_handler_timeout()?,
+        clock: console.clock,
+    };
+    Worker::scope(&backend, |worker| {
+        if !is_sweep {
+            let mut session = open_run(catalogue, options, size, worker, console)?;
+            return show(&mut session, &keys, size, options, console);
+        }
+        let mut browser = Browser::new(read_sweep(options)?, &backend, worker);
+        if is_listing {
+            return browser.lines().iter().try_for_each(|line| console.print_line(line));
+        }
+        show(&mut browser, &keys, size, options, console)
+    })?;
+    Ok(Exit::Fine)
+}
+
+fn read_sweep(options: &ReplayArgs) -> Result<SweepListing, CliError> {
+    let SourceArgs { source: dir, seed, sets, .. } = &options.source;
+    let sweep = SweepListing::read(Path::new(dir)).map_err(CliError::Usage)?;
+    if seed.is_some() || !sets.is_empty() || options.at.is_some() {
+        let message = format!("{dir} is the directory of a sweep: omit --seed, --set and --at");
+        return Err(CliError::Usage(message));
+    }
+    Ok(sweep)
+}
+
+fn open_run(
+    catalogue: &Catalogue,
+    options: &ReplayArgs,
+    size: (u16, u16),
+    worker: Worker,
+    console: &mut Console<'_>,
+) -> Result<Session<'static>, CliError> {
     let LoadedRun { mut recording, args, code, is_shrunk } =
         load_run(catalogue, &options.source, console)?;
-    recording.shorten_names();
+    prepare_for_people(&mut recording, &options.source.source);
     let mut view = View::new(&recording, &format!("{} replay {args}", console.program));
     if let Some(at) = options.at {
         open_at(&mut view, resolve_event_id(&recording, at)?);
@@ -73,47 +121,45 @@ pub(crate) fn replay(
         let greeting = view.remark.take().map(|text| format!(" · {text}")).unwrap_or_default();
         view.remark = Some(format!("{seeds}{greeting}"));
     }
-    let planner = code.as_ref().and_then(|(subject, origin)| planner_from_origin(*subject, origin));
-    let handler_timeout = options.source.limit.parse_handler_timeout()?;
-    let _scope = PrefixCache::default().enter();
-    let mut replay_runner = code.map(|(subject, origin)| ReplayRunner {
-        subject,
-        origin,
-        planner: planner.as_ref(),
-        program: console.program.clone(),
-        flags: options.source.limit.format_flags(),
-        handler_timeout,
-        clock: console.clock,
-    });
-    let runner = replay_runner.as_mut().map(|replay_runner| replay_runner as &mut dyn Runner);
-    let source = match runner {
+    let source = match code {
         Some(_) => None,
         None => {
             rerun_args_for_trace(catalogue, &options.source.source, &recording.header.plan, console)
         }
     };
-    let mut session = Session::new(recording, view, runner);
+    let mut session = Session::new(recording, view, None);
     if let Some(source) = source {
         session.suggest_command(format!("{} replay {source}", console.program));
     }
+    Ok(session.in_background(worker, code.map(|(_, origin)| origin)))
+}
+
+/// Sends `keys`, each when the work before it has ended, and then shows the screen.
+fn show(
+    app: &mut dyn App<'_>,
+    keys: &[Key],
+    size: (u16, u16),
+    options: &ReplayArgs,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
     for key in keys {
-        let reply = session.handle_key(key, size.1.saturating_sub(14).max(4));
-        session.perform_action(reply);
+        app.poll(Duration::MAX);
+        app.press(*key, size.1.saturating_sub(14).max(4));
     }
-    session.select_pending_panel();
+    if let Some(session) = app.session() {
+        session.select_pending_panel();
+    }
     if options.headless {
-        let theme = Theme { depth: ColorDepth::None, ascii: options.ascii };
-        let frame = session.render(size, theme);
-        console.print(&squall_replay::frame_to_text(&frame))?;
-        return Ok(Exit::Fine);
+        app.poll(Duration::MAX);
+        let frame = app.draw(size, Theme { depth: ColorDepth::None, ascii: options.ascii });
+        return console.print(&squall_replay::frame_to_text(&frame));
     }
     let depth =
         if console.paint.colors_enabled() { detect_color_depth(console) } else { ColorDepth::None };
     let theme = Theme { depth, ascii: options.ascii };
     console.flush()?;
-    squall_replay::run_viewer(&mut session, ViewerOptions { look: theme, mouse: options.mouse })
-        .map_err(|error| CliError::Usage(format!("cannot use the terminal: {error}")))?;
-    Ok(Exit::Fine)
+    squall_replay::run_app(app, ViewerOptions { look: theme, mouse: options.mouse })
+        .map_err(|error| CliError::Usage(format!("cannot use the terminal: {error}")))
 }
 
 fn open_at(view: &mut View, event: EventId) {

@@ -1,5 +1,6 @@
 //! Operations that several commands share, such as resolving inputs and loading repros.
 
+pub(crate) mod baseline;
 pub(crate) mod compose;
 pub(crate) mod determinism;
 pub(crate) mod explanation;
@@ -10,6 +11,7 @@ pub(crate) mod limits;
 mod load_progress;
 pub(crate) mod measuring;
 pub(crate) mod recording;
+pub(crate) mod replay_backend;
 pub(crate) mod repro_file;
 pub(crate) mod run_progress;
 pub(crate) mod shrinking;

@@ -15,8 +15,10 @@ use squall_engine::run::Ending;
 use squall_engine::subject::Subject;
 use squall_engine::trace::Reader;
 use squall_explore::files::{self, format_read_error};
+use squall_explore::job;
 use squall_explore::log_filter;
 use squall_explore::repro::{Origin, StoredRepro};
+use squall_explore::sweep::failures::FailureIndex;
 use squall_explore::{Executor, Readers};
 use squall_replay::{Recording, RecordingBuilder};
 use std::fs::File;
@@ -78,6 +80,41 @@ pub(crate) fn load_run<'a>(
     Ok(LoadedRun { recording, args, code: Some((subject, origin)), is_shrunk: false })
 }
 
+/// Returns true if the argument names a directory, whether it exists or not.
+pub(crate) fn is_sweep_argument(catalogue: &Catalogue, source: &SourceArgs) -> bool {
+    let (name, path) = (source.source.as_str(), Path::new(&source.source));
+    if catalogue.scenario_text(name).is_some() {
+        return false;
+    }
+    let is_directory_name = name == "squall-out"
+        || name.ends_with('/')
+        || (inputs::is_file_path(name) && path.extension().is_none());
+    path.is_dir() || (is_directory_name && source.seed.is_none() && !path.exists())
+}
+
+/// Shortens the names of nodes. If the file `source` is in the directory of a sweep, also compares
+/// the run's output with that of the sweep's passing runs.
+pub(crate) fn prepare_for_people(recording: &mut Recording, source: &str) {
+    recording.shorten_names();
+    let find_passes = || {
+        let dir = Path::new(source)
+            .ancestors()
+            .skip(1)
+            .take(2)
+            .find(|dir| dir.join("summary.json").exists())?;
+        let repro = files::read(&Path::new(source).with_extension("json")).ok()?;
+        FailureIndex::read(dir)
+            .ok()?
+            .passes
+            .remove(&StoredRepro::parse(&repro).ok()?.origin.scenario)
+    };
+    if is_stored_run(source)
+        && let Some(passes) = find_passes()
+    {
+        recording.compare_with(passes);
+    }
+}
+
 /// Returns true if the argument names a trace or a repro, and not a scenario.
 pub(crate) fn is_stored_run(name: &str) -> bool {
     name.ends_with(".trace") || repro_file::is_repro(name)
@@ -132,7 +169,9 @@ pub(crate) fn record_run(
     timeout: Duration,
     clock: &dyn Fn() -> Duration,
 ) -> Result<Recording, CliError> {
-    record(subject, plan, timeout, clock, None)
+    let show = |text: &str| job::report_progress(text.to_string());
+    let mut progress = RunProgress::for_recording(subject, &plan, clock, true, show);
+    record(subject, plan, timeout, clock, progress.as_mut().map(|progress| progress as _))
 }
 
 fn record_with_progress(
@@ -141,6 +180,9 @@ fn record_with_progress(
     timeout: Duration,
     console: &mut Console<'_>,
 ) -> Result<Recording, CliError> {
+    if job::is_active() {
+        return record_run(subject, plan, timeout, console.clock);
+    }
     let (clock, is_terminal) = (console.clock, console.err_is_terminal);
     let show = show_on_stderr(console.err, is_terminal);
     let mut progress = RunProgress::for_recording(subject, &plan, clock, is_terminal, show);

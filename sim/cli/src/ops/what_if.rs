@@ -22,13 +22,15 @@ use squall_engine::trace::Reader;
 use squall_engine::units::Span;
 use squall_explore::causal_history::Step;
 use squall_explore::explain::{
-    Explanation, FailureRateSample, Ingredient, IngredientKind, RemovalResult, Scope, explain,
+    Explanation, FailureRateSample, Ingredient, IngredientKind, Options, RemovalResult, Scope,
+    explain_with,
 };
 use squall_explore::prefix_cache::PrefixCache;
 use squall_explore::repro::Origin;
+use squall_explore::short_names::ShortNames;
 use squall_explore::shrink::ShrinkError;
 use squall_explore::what_if::{self, ModifiedPlan};
-use squall_explore::{Executor, FinishedRun};
+use squall_explore::{Executor, FinishedRun, job};
 use squall_replay::{
     FailureRate, FailureRateJump, Findings, Necessity, Recording, RemovalTrial, Runner, SavedPlan,
     StoryStep, WhatIfChange, WhatIfRun,
@@ -94,6 +96,10 @@ impl<'a> ReplayRunner<'a> {
         let attempts = (MAX_RESEED_EVENTS / outcome.events.max(1)).clamp(1, MAX_RESEEDS);
         let (mut failing, mut chosen) = (0, None);
         for attempt in 0..attempts {
+            if job::is_cancelled() {
+                return Err("stopped".to_string());
+            }
+            job::report_progress(format!("{attempt} of {attempts}"));
             let changed =
                 what_if::reseed_after_event(self.subject, original, self.planner, event, attempt)?;
             let run = self.run_plan(&changed.plan, None)?;
@@ -145,9 +151,13 @@ impl Runner for ReplayRunner<'_> {
         let plan = &recording.header.plan;
         let (subject, mut executor) = (self.subject, self.executor());
         let mut run = executor.runner();
-        let scope = Scope::Story;
-        let explanation = explain(subject, plan, self.planner, scope, &mut run, &mut |_, _, _| {});
-        explanation.map(|explanation| explanation_to_findings(self.subject, &explanation)).map_err(
+        let mut options = Options::from(Scope::Story);
+        options.stop = &job::is_cancelled;
+        let mut progress =
+            |_: &str, done, total| job::report_progress(format!("{done} of {total}"));
+        let explanation =
+            explain_with(subject, plan, self.planner, options, &mut run, &mut progress);
+        explanation.map(|explanation| explanation_to_findings(subject, plan, &explanation)).map_err(
             |error| match error {
                 ShrinkError::Plan(error) => error.to_string(),
                 ShrinkError::Nothing(ending) => format!("the run ended `{ending}`"),
@@ -182,7 +192,8 @@ impl Runner for ReplayRunner<'_> {
         for output in [&inspection.stdout, &inspection.stderr] {
             lines.extend(String::from_utf8_lossy(output).lines().map(String::from));
         }
-        lines.extend(inspection.lines);
+        let names = short_names(self.subject, &recording.header.plan);
+        lines.extend(inspection.lines.iter().map(|line| names.apply(line).into_owned()));
         Ok(lines)
     }
 
@@ -209,11 +220,22 @@ fn unused_file_name(at: EventId) -> String {
     names.find(|name| !Path::new(name).exists()).expect("some file name is unused")
 }
 
+fn short_names(subject: &dyn Subject, plan: &Plan) -> ShortNames {
+    let mut names = ShortNames::default();
+    if subject.starts_programs() {
+        names.add(&plan.cluster);
+    }
+    names
+}
+
 /// Converts an explanation into the form that the replay displays.
 pub(crate) fn explanation_to_findings(
     subject: &dyn Subject,
+    plan: &Plan,
     explanation: &Explanation,
 ) -> Findings {
+    let names = short_names(subject, plan);
+    let shorten = |text: &str| names.apply(text).into_owned();
     let tried = || {
         explanation
             .ingredients
@@ -242,12 +264,12 @@ pub(crate) fn explanation_to_findings(
     let is_opaque = subject.capabilities().opaque_messages;
     let steps = explanation.story.iter().map(|step| StoryStep {
         event: step.event,
-        sentence: if is_opaque { step.describe_for_program() } else { step.describe() },
+        sentence: if is_opaque { shorten(&step.describe_for_program()) } else { step.describe() },
         need: need(step),
     });
     let part = |ingredient: &Ingredient| RemovalTrial {
         kind: ingredient_kind_name(ingredient.kind),
-        what: ingredient.what.clone(),
+        what: shorten(&ingredient.what),
         event: ingredient.event,
         without: describe_removal_outcome(&ingredient.without),
         need: match ingredient.without {
@@ -264,7 +286,7 @@ pub(crate) fn explanation_to_findings(
     let jumps = explanation.jumps.iter().map(|jump| FailureRateJump {
         before: share(&jump.before),
         after: share(&jump.after),
-        what: jump.what.clone(),
+        what: shorten(&jump.what),
     });
     Findings {
         steps: steps.collect(),

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use squall_engine::event::Event;
 use squall_engine::ids::EventId;
 use squall_engine::trace::{LogRecord, Reader, RunState};
-use squall_explore::story::{describe_program_event, format_event_location};
+use squall_explore::story::{RequestRecord, describe_program_event, format_event_location};
 use squall_explore::text::truncate_middle;
 use std::io::{self, Write};
 
@@ -66,7 +66,7 @@ impl EventLog<'_> {
     }
 
     fn write_logs(&mut self, event: &Event, state: &dyn RunState) -> io::Result<()> {
-        for record in state.logs(event.id) {
+        for record in printed_logs(event, state) {
             let line = if self.json {
                 let mut object = record_to_json(&record, state);
                 object["version"] = json!(1);
@@ -86,6 +86,12 @@ impl EventLog<'_> {
     }
 }
 
+fn printed_logs(event: &Event, state: &dyn RunState) -> Vec<LogRecord> {
+    let mut records = state.logs(event.id);
+    records.retain(|record| record.target != RequestRecord::TARGET);
+    records
+}
+
 fn record_to_json(record: &LogRecord, state: &dyn RunState) -> Value {
     json!({
         "node": state.name(record.node),
@@ -97,7 +103,7 @@ fn record_to_json(record: &LogRecord, state: &dyn RunState) -> Value {
 }
 
 fn event_to_json(event: &Event, state: &dyn RunState) -> Value {
-    let logs = state.logs(event.id);
+    let logs = printed_logs(event, state);
     json!({
         "version": 1,
         "kind": "event",

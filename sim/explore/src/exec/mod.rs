@@ -8,6 +8,7 @@ pub mod determinism;
 pub(crate) mod executor;
 pub(crate) mod finished_run;
 pub mod isolated;
+pub mod job;
 pub mod log_filter;
 pub mod panics;
 pub mod prefix_cache;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::network::Loss;
+use squall_engine::scenario::fault::BeforeSync;
 use squall_engine::sim::Violation;
 use squall_engine::sorted::{VecMap, VecSet};
 use squall_engine::trace::{Reader, RunState};
@@ -172,7 +173,14 @@ pub(crate) fn diff_views(old: &View, new: &View) -> Vec<ViewChange> {
     let is_output = |name: &str| {
         name.starts_with("print")
             || name == "said so far"
-            || is_program && matches!(name, "connections" | "clients" | "hash of sent bytes")
+            || is_program
+                && matches!(
+                    name,
+                    "connections"
+                        | "clients"
+                        | "hash of sent bytes"
+                        | BeforeSync::ACROSS_BLOCKS_FIELD
+                )
     };
     let is_violated = |name: &str, value: &str| {
         is_program && name == "reached" && new.fields().any(|field| field == ("violated", value))
@@ -244,6 +252,14 @@ impl CausalHistoryReader {
             }
         }
         for (id, step) in &mut steps {
+            if let Some(requests) = selection.requests.get(id) {
+                let (input, notes) =
+                    step.text.split_at(step.text.find(" · ").unwrap_or(step.text.len()));
+                step.text = match step.kind {
+                    StepKind::Delivery => format!("response to {requests}{notes}"),
+                    _ => format!("{input} · {requests}{notes}"),
+                };
+            }
             step.remarks = selection.remarks.get(id).cloned().unwrap_or_default();
             step.remarks.extend(selection.stack_traces.get(id).map(|it| it.join("\n") + "\n"));
         }

@@ -8,6 +8,7 @@ pub mod code_coverage;
 pub mod coverage;
 pub(crate) mod crash_coverage;
 pub mod fingerprint;
+pub mod log_line;
 pub(crate) mod observations;
 pub mod story;
 pub mod symptom;

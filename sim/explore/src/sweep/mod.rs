@@ -5,6 +5,8 @@
 
 mod baseline;
 mod exhaustive;
+#[doc(hidden)]
+pub mod failures;
 mod file_stem;
 mod findings;
 mod output_dir;

@@ -122,8 +122,14 @@ impl OutputDir {
     /// Records the first write error, so that the caller can continue and still report its
     /// findings.
     pub fn record_error(&self, result: Result<(), OutputDirError>) {
-        if let Err(error) = result {
-            lock(&self.first_error).get_or_insert(error.to_string());
+        self.record_message(result.map_err(|error| error.to_string()));
+    }
+
+    /// Like [`OutputDir::record_error`], for an error that is already formatted.
+    #[doc(hidden)]
+    pub fn record_message(&self, result: Result<(), String>) {
+        if let Err(message) = result {
+            lock(&self.first_error).get_or_insert(message);
         }
     }
 

@@ -20,6 +20,7 @@ use squall_engine::trace::Reader;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 /// Number of runs to shrink in a group whose violation is expected.
 const EXPECTED_SAMPLES: usize = 1;
@@ -99,8 +100,11 @@ pub fn shrink_and_merge(
 ) -> MergedGroups {
     let (SplitGroups { groups, wanted, done }, GroupDetails { obstacles, circumstances }) =
         shrink_groups(findings, options, on_progress);
+    let has_programs = |group: &FailureGroup| {
+        (options.subject)(&group.repro.plan).is_some_and(|subject| subject.starts_programs())
+    };
     MergedGroups {
-        groups: merge_variants(groups, &circumstances),
+        groups: merge_variants(groups, &circumstances, &has_programs),
         unshrunk: wanted - done,
         obstacles,
     }
@@ -149,9 +153,12 @@ fn shrink_groups(
         shrunk: Mutex::new(BTreeMap::new()),
     };
     let jobs = options.jobs.clamp(1, tasks.len().max(1));
-    run_on_threads(jobs, &|thread| run_shrink_worker(&shared, thread), &mut || {
-        on_progress(shared.done.load(Ordering::Relaxed), tasks.len() as u64);
-    });
+    let mut report = || on_progress(shared.done.load(Ordering::Relaxed), tasks.len() as u64);
+    run_on_threads(jobs, &|thread| run_shrink_worker(&shared, thread, false), &mut report);
+    if tasks.iter().any(|task| shared.was_stopped(task)) {
+        shared.next.store(0, Ordering::Relaxed);
+        run_on_threads(jobs, &|thread| run_shrink_worker(&shared, thread, true), &mut report);
+    }
     let mut shrunk = std::mem::take(&mut *lock(&shared.shrunk));
     let done =
         shrunk.values().filter(|(it, _)| it.shrunk.ended != StopReason::Stopped).count() as u64;
@@ -217,19 +224,40 @@ struct SharedState<'a, 'b> {
     shrunk: Mutex<BTreeMap<ShrinkTask, ExaminedSample>>,
 }
 
-/// Shrinks queued runs until the queue is empty or the host requests a stop.
-fn run_shrink_worker(shared: &SharedState<'_, '_>, thread: usize) {
+impl SharedState<'_, '_> {
+    fn was_stopped(&self, task: &ShrinkTask) -> bool {
+        lock(&self.shrunk).get(task).is_some_and(|(it, _)| it.shrunk.ended == StopReason::Stopped)
+    }
+
+    /// Returns when the task at `index` must end, so that every group that waits for the same turn
+    /// gets an equal share of the remaining time.
+    fn deadline_of(&self, index: usize) -> Option<Duration> {
+        let (host, turn) = (self.options.outside, self.tasks[index].1);
+        let waiting = self.tasks[index..].iter().filter(|task| task.1 == turn).count();
+        let (end, now) = (host.deadline()?, host.clock());
+        Some(now + end.saturating_sub(now) / waiting.div_ceil(self.options.jobs.max(1)) as u32)
+    }
+}
+
+/// Shrinks queued runs until the queue is empty or the host requests a stop. A retry gives the time
+/// that is left over to the runs whose share was too short.
+fn run_shrink_worker(shared: &SharedState<'_, '_>, thread: usize, is_retry: bool) {
     let host = shared.options.outside;
     let mut watchdog = host.watchdog(thread);
     while !host.enough() {
         let index = shared.next.fetch_add(1, Ordering::Relaxed);
         let Some(task) = shared.tasks.get(index) else { break };
+        if is_retry && !shared.was_stopped(task) {
+            continue;
+        }
         let sample = &shared.groups[task.0].1[task.1];
         let Some(subject) = (shared.options.subject)(&sample.repro.plan) else { continue };
         let mut run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
             host.run(subject, plan.clone(), reader, &mut watchdog)
         };
-        let limits = ShrinkLimits { stop: &|| host.enough(), ..ShrinkLimits::SHORT };
+        let deadline = if is_retry { None } else { shared.deadline_of(index) };
+        let stop = || host.enough() || deadline.is_some_and(|deadline| deadline <= host.clock());
+        let limits = ShrinkLimits { stop: &stop, ..ShrinkLimits::SHORT };
         let baseline_fingerprints = shared.baseline.fingerprints(&sample.finding);
         // If the run no longer fails, the code has changed or is nondeterministic. The caller
         // determines which.
@@ -241,9 +269,15 @@ fn run_shrink_worker(shared: &SharedState<'_, '_>, thread: usize) {
             });
             let is_comparable = has_peer && shrunk.shrunk.ended != StopReason::Stopped;
             let circumstances = is_comparable.then(|| shrunk.examine(subject, &mut run)).flatten();
-            lock(&shared.shrunk).insert(*task, (shrunk, circumstances));
+            let mut results = lock(&shared.shrunk);
+            let is_larger =
+                |old: &ExaminedSample| size_key(&shrunk.shrunk) < size_key(&old.0.shrunk);
+            if shrunk.shrunk.ended != StopReason::Stopped || results.get(task).is_none_or(is_larger)
+            {
+                results.insert(*task, (shrunk, circumstances));
+            }
         }
-        shared.done.fetch_add(1, Ordering::Relaxed);
+        shared.done.fetch_add(u64::from(!is_retry), Ordering::Relaxed);
     }
 }
 

@@ -83,16 +83,14 @@ fn is_same_bug(
     (one, needs): (&Finding, &Circumstances),
     (other, other_needs): (&Finding, &Circumstances),
 ) -> bool {
-    if (&one.scenario, &one.cause, one.judgement, one.known)
-        != (&other.scenario, &other.cause, other.judgement, other.known)
+    if !is_comparable(one, other)
         || !(needs.fails_with_faults_of(other_needs) || other_needs.fails_with_faults_of(needs))
     {
         return false;
     }
     if one.signature == other.signature {
         // Shrinking moves freely between failures that it finds at the same step.
-        return one.cause.is_some()
-            || needs.is_detected_late && other_needs.is_detected_late
+        return needs.is_detected_late && other_needs.is_detected_late
             || !needs.last_steps.is_disjoint(&other_needs.last_steps);
     }
     // The reason of a history checker names what the clients happened to observe. The loss of one
@@ -105,6 +103,11 @@ fn is_same_bug(
         && needs.losses == other_needs.losses
 }
 
+fn is_comparable(one: &Finding, other: &Finding) -> bool {
+    (&one.scenario, &one.cause, one.judgement, one.known)
+        == (&other.scenario, &other.cause, other.judgement, other.known)
+}
+
 fn property_of(finding: &Finding) -> &str {
     finding.signature.split('/').next().unwrap_or_default()
 }
@@ -114,8 +117,17 @@ fn property_of(finding: &Finding) -> &str {
 pub(super) fn merge_variants(
     groups: Vec<FailureGroup>,
     circumstances: &BTreeMap<String, Circumstances>,
+    has_programs: &dyn Fn(&FailureGroup) -> bool,
 ) -> Vec<(FailureGroup, Vec<FailureGroup>)> {
     let is_variant = |one: &FailureGroup, other: &FailureGroup| {
+        // A cause identifies a bug. Real programs shrink too little for their remaining faults to
+        // tell bugs apart.
+        if (one.finding.cause.is_some() || has_programs(one))
+            && one.finding.signature == other.finding.signature
+            && is_comparable(&one.finding, &other.finding)
+        {
+            return true;
+        }
         let needs = |group: &FailureGroup| circumstances.get(&group.finding.stem);
         needs(one).zip(needs(other)).is_some_and(|(needs, other_needs)| {
             is_same_bug((&one.finding, needs), (&other.finding, other_needs))

@@ -85,6 +85,16 @@ pub trait SweepEnvironment: Sync {
     /// Called after each run. Blocks the worker thread until it returns.
     fn ended(&self, _: Task, _: &FinishedRun) {}
 
+    /// Called after a task's plan has been rerun, with the overrides `sets`, for a later failure.
+    #[doc(hidden)]
+    fn rerun_ended(&self, _: Task, _: &FinishedRun, _sets: &[String]) {}
+
+    /// Returns the value of the clock at which [`SweepEnvironment::enough`] becomes true.
+    #[doc(hidden)]
+    fn deadline(&self) -> Option<Duration> {
+        None
+    }
+
     /// Called when a failure group is created or gets a shorter run. The implementation should
     /// store `repro` immediately.
     ///
@@ -325,6 +335,7 @@ impl SharedState<'_> {
             lock(&worker.tallies)[task.lane].add(&rerun);
             self.done.fetch_add(1, Ordering::Relaxed);
             if let Some(finding) = Finding::from_run(&variant.called, &rerun) {
+                self.host.rerun_ended(task, &rerun, &sets);
                 self.record_finding(variant, finding, &rerun.plan, &sets)?;
             }
             latest = Some(rerun);

@@ -65,6 +65,7 @@ pub(crate) struct Health {
     pub(crate) panics: panics::Panics,
     pub(crate) network: network::Network,
     pub(crate) repeats: repeats::Repeats,
+    pub(crate) templates: repeats::Templates,
     pub(crate) listeners: listeners::Listeners,
     pub(crate) client_errors: ErrorCounts,
     pub(crate) requests: Requests,
@@ -163,10 +164,14 @@ pub(crate) fn update_outcome(
     let ended_processes = run.health().exits.list(roster);
     let repeated_lines = run.health().repeats.list(roster);
     outcome.stats.set_client_errors(&run.health().client_errors);
+    let templates = std::mem::take(&mut run.health().templates);
     outcome.stats.set_observations(&Observations {
         requests,
         ended_processes,
         repeated_lines,
+        has_more_templates: templates.is_full(),
+        templates: templates.0,
+        routes_before_faults: table.routes_before(&outcome.strikes),
         ..Observations::default()
     });
     // An exception in the epilogue is reported with the exit that it causes.

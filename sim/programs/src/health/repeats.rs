@@ -1,12 +1,13 @@
-//! Counts the log lines that are equal apart from their numbers.
+//! Counts the log lines that are equal apart from their numbers, and collects their templates.
 
 use super::Moment;
 use crate::preview;
 use crate::process::normalize;
 use squall::engine::scenario::Roster;
 use squall::engine::sim::RepeatedLine;
+use squall::log_line::LogLine;
 use squall::prelude::NodeId;
-use squall::sorted::VecMap;
+use squall::sorted::{VecMap, VecSet};
 use std::cmp::Reverse;
 
 /// How many different lines are tracked in a run.
@@ -14,6 +15,24 @@ const MAX_TRACKED: usize = 8192;
 /// How many lines of each node are listed.
 const MAX_LISTED: usize = 10;
 const MAX_QUOTE_CHARS: usize = 200;
+
+/// The templates of all output, by which a sweep compares failing runs with passing ones.
+#[derive(Default)]
+pub(crate) struct Templates(pub(super) VecSet<String>);
+
+impl Templates {
+    pub(crate) fn record(&mut self, line: &str) {
+        if !self.is_full()
+            && let Some(template) = LogLine::parse(line).template()
+        {
+            self.0.insert(template);
+        }
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.0.len() >= MAX_TRACKED
+    }
+}
 
 /// The lines of each node, by their text without numbers.
 #[derive(Default)]

@@ -266,6 +266,9 @@ impl Run {
     /// Sends a request to the tracer. Once the run has recorded an error, this returns an empty
     /// response.
     pub(super) fn request(&self, request: &Request) -> Response {
+        if squall::job::is_cancelled() {
+            self.error.get_or_init(|| PlanError("the run was cancelled".to_string()));
+        }
         if self.error.get().is_some() {
             return Response::default();
         }

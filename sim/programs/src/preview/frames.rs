@@ -2,7 +2,7 @@
 
 use super::http2::Http2;
 use super::postgres::Postgres;
-use crate::requests::Event;
+use crate::requests::{Event, is_transcribed};
 
 /// How many bytes at the start of a frame are decoded.
 const MAX_FRAME_PREFIX: usize = 32 << 10;
@@ -63,7 +63,14 @@ impl Frames {
         if self.is_undecodable(bytes) {
             return None;
         }
-        self.split(bytes, &mut |decoder, frame| decoder.track(frame, events));
+        self.split(bytes, &mut |decoder, frame| {
+            let start = events.len();
+            if !is_transcribed() {
+                decoder.track(frame, events);
+            } else if let Frame::Content(text) = decoder.decode(frame, events) {
+                events.insert(start, Event::Text(text));
+            }
+        });
         Some(())
     }
 

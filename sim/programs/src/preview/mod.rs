@@ -9,6 +9,7 @@ mod protobuf;
 mod streams;
 
 pub(crate) use frames::Frames;
+pub(crate) use squall::log_line::without_timestamp;
 pub(crate) use streams::{Labels, Streams};
 
 use serde_json::Value;
@@ -85,22 +86,6 @@ pub(crate) fn truncate(text: &str, max_chars: usize) -> String {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_string(),
     }
-}
-
-/// Removes a log line's leading timestamp, which would repeat the time in the trace.
-pub(crate) fn without_timestamp(line: &str) -> &str {
-    let is_time = |text: &[u8]| {
-        text.iter().enumerate().all(|(index, character)| match index {
-            2 | 5 => *character == b':',
-            _ => character.is_ascii_digit(),
-        })
-    };
-    let start = line.as_bytes().windows(8).take(40).position(is_time);
-    let Some(start) = start.filter(|_| !line.starts_with('{')) else { return line };
-    let rest = line[start + 8..].split_once(' ').map_or("", |(_, rest)| rest);
-    let rest =
-        rest.trim_start_matches(|character: char| !character.is_alphanumeric() && character != '[');
-    if rest.is_empty() { line } else { rest }
 }
 
 /// The elements of a RESP command or reply, without their length prefixes.

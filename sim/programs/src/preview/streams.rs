@@ -5,6 +5,7 @@
 
 use super::bodies::Bodies;
 use super::frames::{Frame, Frames};
+use squall::RETRANSMITS;
 use squall::engine::is_for_people;
 use squall::sorted::VecMap;
 use squall_tracer::ipc::{Packet, SegmentKind};
@@ -61,6 +62,8 @@ pub(crate) struct Streams {
     streams: VecMap<(SocketAddrV4, SocketAddrV4), Stream>,
     segments: u64,
     bodies: Bodies,
+    /// The sequence number of the first unsent byte of every stream, decoded or not.
+    sent: VecMap<(SocketAddrV4, SocketAddrV4), u64>,
 }
 
 impl Streams {
@@ -75,14 +78,33 @@ impl Streams {
             if matches!(segment.kind(), SegmentKind::Syn | SegmentKind::SynAck) {
                 self.streams.remove(&ends);
                 self.bodies.remove(ends);
+                self.sent.remove(&ends);
             } else if !payload.is_empty() {
                 let label = self.label_payload(ends, sequence, payload);
-                let label =
-                    label.or_else(|| Some((self.bodies.label(ends, sequence, payload)?, false)));
+                let label = label.or_else(|| self.label_unframed(ends, sequence, payload));
                 labels.extend(label.map(|label| (index, label)));
             }
         }
         Labels(labels)
+    }
+
+    fn label_unframed(
+        &mut self,
+        ends: (SocketAddrV4, SocketAddrV4),
+        sequence: u64,
+        payload: &[u8],
+    ) -> Option<Label> {
+        if self.sent.len() == MAX_STREAMS {
+            self.sent.clear();
+        }
+        let label = self.bodies.label(ends, sequence, payload);
+        let (sent, end) = (self.sent.entry(ends).or_default(), sequence + payload.len() as u64);
+        if *sent < end {
+            *sent = end;
+            return Some((label?, false));
+        }
+        let label = label.unwrap_or_else(|| super::describe(payload).into());
+        Some((format!("{RETRANSMITS}{label}").into(), false))
     }
 
     fn label_payload(
@@ -147,7 +169,7 @@ impl Stream {
         if labels.is_empty() {
             labels.push(format!("{} bytes", payload.len()));
         }
-        let label = format!("retransmits {}", labels.join(", "));
+        let label = format!("{RETRANSMITS}{}", labels.join(", "));
         Some((super::truncate(&label, MAX_LABEL_CHARS).into(), true))
     }
 

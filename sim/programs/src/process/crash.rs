@@ -2,6 +2,7 @@
 
 use super::go_trace::GoTrace;
 use crate::preview;
+use squall::log_line::normalize;
 use squall::prelude::Span;
 
 /// How long before an exit a log line may be printed and still explain that exit, in nanoseconds.
@@ -145,31 +146,6 @@ fn is_exception_line(line: &str) -> bool {
     // Node.js appends an error code to the class, as in `AssertionError [ERR_ASSERTION]: `.
     let first = first.split(" [").next().unwrap_or_default();
     (is_class(first) && !first.contains(' ')) || line.strip_suffix(')').is_some_and(is_class)
-}
-
-/// Replaces each word that contains a digit (numbers, addresses, times, node names) with `…`.
-/// Adjacent replacements that are separated only by punctuation become one.
-pub(crate) fn normalize(message: &str) -> String {
-    let is_word = |c: char| c.is_alphanumeric() || c == '-' || c == '_';
-    let mut normalized = String::new();
-    for piece in message.split_inclusive(|character| !is_word(character)) {
-        let word = piece.trim_end_matches(|character| !is_word(character));
-        if !word.contains(|character: char| character.is_ascii_digit()) {
-            normalized += piece;
-            continue;
-        }
-        let before = normalized.trim_end_matches(['.', ':', ',', '/', '+', ' ']);
-        if before.ends_with('…') {
-            normalized.truncate(before.len());
-        } else {
-            normalized.push('…');
-        }
-        normalized += &piece[word.len()..];
-    }
-    // A long message was already cut at `MAX_QUOTE_CHARS`, and the text that survived depends on
-    // how many digits its numbers had. Cut again at half that length to remove the difference.
-    let words: Vec<&str> = normalized.split_whitespace().collect();
-    preview::truncate(&words.join(" "), MAX_QUOTE_CHARS / 2)
 }
 
 #[cfg(test)]

@@ -21,11 +21,11 @@ mod supervisor;
 mod task;
 
 pub(crate) use after_run::Survivor;
-pub(crate) use crash::normalize;
 pub(crate) use deadline::Now;
 pub(crate) use job::{OutputLine, StdoutUse, describe_exit};
 pub(crate) use launch::command as launch_command;
 pub(crate) use launch::stall_allowance;
+pub(crate) use squall::log_line::normalize;
 pub(crate) use supervisor::Supervisor;
 
 use crate::config::{Program, kind_of};

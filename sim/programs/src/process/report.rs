@@ -135,7 +135,9 @@ impl Process {
     /// Writes an output line to the run's logs, and checks it against `fail_on`. `line` must be
     /// free of escape sequences.
     fn record_output_line(&self, prefix: impl Display, line: &str) {
-        logs::record(Level::Info, preview::OUTPUT_TARGET, &format_args!("{prefix}{line}"));
+        let text = format!("{prefix}{line}");
+        logs::record(Level::Info, preview::OUTPUT_TARGET, &text);
+        self.run.health().templates.record(&text);
         self.run.log_patterns.check(&self.name, &self.supervisor.config.fail_on, line);
     }
 

@@ -1,6 +1,7 @@
 //! Matches the responses on one TCP connection with its requests.
 
 use super::protocol::{Protocol, Side};
+use super::transcript::{self, Transcript};
 use super::{Event, Status};
 use squall::prelude::Time;
 use squall_tracer::ipc::TapEnd;
@@ -48,12 +49,22 @@ pub(crate) struct Exchange {
     pub(super) get: Option<Vec<u8>>,
     /// Whether a successful response began, but was cut off.
     pub(super) is_truncated: bool,
+    pub(super) transcript: Transcript,
 }
 
 impl Exchange {
     fn new(route: Route, sent: Time) -> Exchange {
         let status = Status::Succeeded;
-        Exchange { route, stream: 0, sent, last_data: None, status, get: None, is_truncated: false }
+        Exchange {
+            route,
+            stream: 0,
+            sent,
+            last_data: None,
+            status,
+            get: None,
+            is_truncated: false,
+            transcript: Transcript::default(),
+        }
     }
 
     /// Ends the exchange before its response has ended.
@@ -81,6 +92,8 @@ pub(crate) struct Connection {
     pub(crate) is_established: bool,
     has_requests: bool,
     protocol: Protocol,
+    /// The previews that belong to the next step of each [`Side`].
+    texts: [String; 2],
     /// The exchanges whose responses have not ended, oldest first.
     pub(super) pending: VecDeque<Exchange>,
     /// The exchanges that have ended, which the caller takes.
@@ -98,7 +111,11 @@ impl Connection {
         }
         let mut events = Vec::new();
         let is_decoded = self.protocol.feed(side, bytes, &mut events).is_some();
+        let is_transcribed = transcript::is_transcribed();
         for event in events {
+            if is_transcribed {
+                self.transcribe(side, &event);
+            }
             self.apply(event, now);
         }
         if is_decoded || matches!(self.protocol, Protocol::Upgraded) {
@@ -121,7 +138,28 @@ impl Connection {
         }
     }
 
-    fn begin(&mut self, exchange: Exchange) {
+    fn transcribe(&mut self, side: Side, event: &Event) {
+        let (text, mut pending) = (&mut self.texts[side as usize], self.pending.iter_mut());
+        let exchange = match event {
+            Event::Text(more) => return transcript::append(text, more),
+            Event::Begin { .. } | Event::Upgrade => return,
+            Event::Cancel(_) => None,
+            Event::Upload(stream) => pending.rfind(|it| it.stream == *stream),
+            Event::Status(stream, _) | Event::Data(stream) | Event::End(stream) => {
+                pending.find(|it| it.stream == *stream)
+            }
+        };
+        if let Some(exchange) = exchange {
+            exchange.transcript.add(side, text);
+        }
+        text.clear();
+    }
+
+    fn begin(&mut self, mut exchange: Exchange) {
+        if transcript::is_transcribed() {
+            let text = std::mem::take(&mut self.texts[Side::Client as usize]);
+            exchange.transcript.add(Side::Client, &text);
+        }
         self.has_requests = true;
         self.pending.push_back(exchange);
     }
@@ -152,6 +190,7 @@ impl Connection {
                 }
                 self.ended.extend(self.pending.remove(index));
             }
+            Event::Text(_) => {}
             Event::Upgrade => {
                 self.protocol = Protocol::Upgraded;
                 self.ended.extend(self.pending.drain(..));

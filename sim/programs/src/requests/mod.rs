@@ -7,10 +7,12 @@ mod connection;
 mod protocol;
 mod resp;
 mod table;
+mod transcript;
 
 pub(crate) use connection::{Connection, Route};
 pub(crate) use protocol::Side;
 pub(crate) use table::{Peers, Sample, Source, Table, count_samples};
+pub(crate) use transcript::is_transcribed;
 
 use crate::address::PROBE_ADDRESS;
 use crate::host::Run;
@@ -58,6 +60,8 @@ pub(crate) enum Event {
     Cancel(u32),
     /// The connection has changed to a protocol without requests.
     Upgrade,
+    /// A preview of the bytes that lead to the next step.
+    Text(String),
 }
 
 impl Event {
@@ -113,6 +117,7 @@ impl Requests {
             TapEvent::Ended(end) => connection.close(*end, now),
         }
         for exchange in connection.ended.drain(..) {
+            transcript::log_exchange(*peers, &exchange, now);
             self.table.record(*peers, exchange, Some(now));
         }
         if matches!(event, TapEvent::Ended(_)) {

@@ -1,9 +1,10 @@
 //! Recognises the protocol of a connection by its first bytes, and turns its bytes into [`Event`]s.
 
 use super::resp::Resp;
+use super::transcript::push_text;
 use super::{Event, Status};
 use crate::http1::{Decoder, Part};
-use crate::preview::Frames;
+use crate::preview::{self, Frames};
 use std::collections::VecDeque;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -77,6 +78,14 @@ impl Protocol {
     }
 }
 
+fn describe(part: &Part<'_>) -> String {
+    match part {
+        Part::Head(head) => preview::shorten(&head.line),
+        Part::Body(bytes) => preview::describe(bytes),
+        Part::End => String::new(),
+    }
+}
+
 pub(super) struct Http1 {
     requests: Decoder,
     responses: Decoder,
@@ -87,6 +96,7 @@ pub(super) struct Http1 {
 impl Http1 {
     fn feed_requests(&mut self, mut bytes: &[u8], events: &mut Vec<Event>) -> Option<()> {
         while let Some(part) = self.requests.next(&mut bytes).ok()? {
+            push_text(events, || describe(&part));
             match part {
                 Part::Head(head) => {
                     let method = head.line.split(' ').next()?;
@@ -103,6 +113,7 @@ impl Http1 {
 
     fn feed_responses(&mut self, mut bytes: &[u8], events: &mut Vec<Event>) -> Option<()> {
         while let Some(part) = self.responses.next(&mut bytes).ok()? {
+            push_text(events, || describe(&part));
             match part {
                 Part::Head(head) => {
                     events.push(Event::Status(0, Status::of_http(head.status, &head.line)));

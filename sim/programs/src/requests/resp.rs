@@ -1,10 +1,12 @@
 //! Finds the ends of the commands and replies in a Redis connection (RESP2 and RESP3).
 
+use super::transcript::push_text;
 use super::{Event, Status};
 use crate::preview;
 
 /// How many bytes of a line or a string are kept.
 const MAX_KEPT: usize = 200;
+const MAX_WORDS: usize = 8;
 /// The error codes with which Redis reports its own state, rather than a mistake in the command.
 const SERVER_ERRORS: [&str; 9] = [
     "BUSY",
@@ -28,7 +30,7 @@ pub(super) struct Resp {
     remaining_bytes: usize,
     /// The number of elements that remain of the current value, at all levels of nesting.
     remaining_elements: usize,
-    /// The first line of the current value, and its first two bulk strings.
+    /// The first line of the current value, and its first few bulk strings.
     words: Vec<String>,
 }
 
@@ -57,8 +59,10 @@ impl Resp {
             if !is_string {
                 self.begin_element(&text)?;
             }
-            if self.words.is_empty() || is_string && self.words.len() < 3 {
+            if self.words.is_empty() || is_string && self.words.len() < MAX_WORDS {
                 self.words.push(text);
+            } else if is_string && self.words.len() == MAX_WORDS {
+                self.words.push("…".to_string());
             }
             if self.remaining_bytes == 0 && self.remaining_elements == 0 {
                 self.end_value(events);
@@ -85,6 +89,12 @@ impl Resp {
 
     fn end_value(&mut self, events: &mut Vec<Event>) {
         let words = std::mem::take(&mut self.words);
+        push_text(events, || match words.as_slice() {
+            [first, ..] if first.starts_with('>') => String::new(),
+            [only] if only == "$-1" => "nil".to_string(),
+            [only] => preview::shorten(only),
+            _ => preview::shorten(&words[1..].join(" ")),
+        });
         if self.is_client {
             let word =
                 |index| words.get(index).map_or(String::new(), |it: &String| it.to_uppercase());

@@ -4,7 +4,7 @@ use super::Status;
 use super::connection::{Exchange, Route};
 use crate::preview;
 use squall::engine::scenario::Roster;
-use squall::engine::sim::RouteStats;
+use squall::engine::sim::{Injection, RouteStats};
 use squall::prelude::{NodeId, Span, Time};
 use squall::sorted::{VecMap, VecSet};
 use std::net::Ipv4Addr;
@@ -114,6 +114,20 @@ impl Table {
             visited += 1;
         }
         nodes
+    }
+
+    /// Returns the value of `Observations::routes_before_faults`.
+    pub(crate) fn routes_before(&self, faults: &[Injection]) -> VecSet<(String, String, bool)> {
+        let mut found = VecSet::new();
+        for ((_, route), row) in self.rows.iter() {
+            let Route::Named(name) = route else { continue };
+            for fault in faults.iter().filter(|fault| fault.skipped.is_none()) {
+                let earlier = row.samples.iter().filter(|sample| sample.sent <= fault.at);
+                let is_open = earlier.map(|it| it.ended.is_none_or(|end| fault.at <= end)).max();
+                found.extend(is_open.map(|is_open| (name.clone(), fault.kind.clone(), is_open)));
+            }
+        }
+        found
     }
 
     pub(crate) fn stats(&self, roster: &Roster) -> Vec<RouteStats> {

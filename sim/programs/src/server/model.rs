@@ -63,6 +63,8 @@ impl Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Answer::Key(answer) => Display::fmt(answer, f),
+            Answer::Set(SetAnswer::Was(true)) => f.write_str("was present"),
+            Answer::Set(SetAnswer::Was(false)) => f.write_str("was absent"),
             Answer::Set(answer) => Display::fmt(answer, f),
             Answer::Lock(answer) => Display::fmt(answer, f),
         }

@@ -51,7 +51,7 @@ pub(super) fn render_diagram(recording: &Recording, events: &[EventId], cursor: 
     let events = events.iter().filter_map(|id| recording.event(*id));
     let max_chars = events
         .clone()
-        .map(|event| recording.describe_event(&event).chars().count())
+        .map(|event| recording.describe_row(&event).chars().count())
         .max()
         .unwrap_or(0);
     let width = text + (max_chars + 2) * CHAR_WIDTH;
@@ -101,7 +101,7 @@ fn render_event_row(
         (false, true) => "event violation",
         (false, false) => "event",
     };
-    let description = escape_markup(&recording.describe_event(event));
+    let description = escape_markup(&recording.describe_row(event));
     let mut row = format!(
         "<g class=\"{class}\" id=\"e{}\"><rect class=\"back\" x=\"0\" y=\"{}\" width=\"{width}\" \
          height=\"{ROW_HEIGHT}\"/><text x=\"4\" y=\"{y}\">{}</text><text x=\"64\" \
@@ -120,11 +120,8 @@ fn render_event_row(
 fn render_event_marker(recording: &Recording, event: &Event, y: usize) -> String {
     let spacing = LaneSpacing::from_recording(recording);
     let lane = |id| recording.lane_of(id).map(|lane| spacing.lane_x(lane));
-    let (from, to, class) = match event.kind {
-        EventKind::Deliver { from, .. } => (lane(from), event.place.and_then(lane), "arrow"),
-        EventKind::Lost { from, to, .. } => (lane(from), lane(to), "lost"),
-        _ => (None, event.place.and_then(lane), ""),
-    };
+    let [from, to] = recording.row_ends(event).map(|end| end.and_then(lane));
+    let class = if matches!(event.kind, EventKind::Lost { .. }) { "lost" } else { "arrow" };
     let Some(to) = to else { return String::new() };
     let Some(from) = from.filter(|from| *from != to) else {
         let (x, y) = (to - 4, y - 4);

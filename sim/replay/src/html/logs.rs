@@ -3,6 +3,7 @@
 use crate::recording::Recording;
 use crate::recording::programs::OUTPUT_TARGET;
 use squall_check::markup::{escape_markup, format_count, is_unsafe_char};
+use squall_engine::event::EventKind;
 use squall_engine::ids::EventId;
 use squall_engine::logs::LogRecord;
 use std::fmt::Write;
@@ -11,6 +12,8 @@ use std::fmt::Write;
 const MAX_TABLE_RECORDS: usize = 2_000;
 /// Maximum number of records that are shown with one event.
 const MAX_EVENT_RECORDS: usize = 20;
+/// Maximum number of a program's lines in one step of the story.
+const MAX_STEP_LINES: usize = 5;
 
 /// Renders the latest records of the run, or returns `None` if it has none. Records link to their
 /// event if it is among the sorted events of the `diagram`.
@@ -57,9 +60,31 @@ pub(super) fn render_event_logs(recording: &Recording, event: EventId) -> String
         let lines: Vec<String> = trace.iter().map(|line| escape_markup(line)).collect();
         return format!("<pre class=\"quiet\">{}</pre>", lines.join("\n"));
     }
+    if recording.has_programs() {
+        return render_step_lines(recording, event);
+    }
     let render =
         |line: &String| format!("<br><span class=\"quiet\">{}</span>", escape_markup(line));
     event_log_lines(recording, event).iter().map(render).collect()
+}
+
+/// Renders what a program has printed at an event, without the banner of a boot.
+fn render_step_lines(recording: &Recording, event: EventId) -> String {
+    let is_boot =
+        recording.event(event).is_some_and(|it| matches!(it.kind, EventKind::Start { .. }));
+    let (all, is_banner) = (recording.lines_at(event), is_boot && !recording.is_evidence(event));
+    let shown: Vec<_> = all.iter().filter(|line| line.is_novel || !is_banner).collect();
+    let shown = &shown[shown.len().saturating_sub(MAX_STEP_LINES)..];
+    let mut html = String::new();
+    for line in shown {
+        let class = if line.is_novel { "novel\" title=\"in no passing run" } else { "quiet" };
+        html += &format!("<br><span class=\"{class}\">{}</span>", escape_markup(&line.text));
+    }
+    if shown.len() < all.len() {
+        let others = format_count((all.len() - shown.len()) as u64, "more line");
+        html += &format!(" <span class=\"quiet\">({others} under Logs)</span>");
+    }
+    html
 }
 
 /// A program's line has no level or target of its own.

@@ -20,6 +20,7 @@ use crate::tui::frame::{ColorDepth, Theme, frame_to_text, render_frame};
 use crate::tui::view::View;
 use serde_json::{Value, json};
 use squall_check::markup::{escape_markup, format_count, is_unsafe_char};
+use squall_engine::event::EventKind;
 use squall_engine::ids::EventId;
 use squall_engine::plan::{NamedDelivery, Plan};
 use squall_engine::run::Ending;
@@ -208,24 +209,30 @@ fn render_story_table(
     if story_events.is_empty() {
         return "<p>no property was violated</p>\n".to_string();
     }
-    let focus = recording.focus();
     let mut table = String::from("<div class=\"wide\"><table class=\"story\">\n");
     for event in story_events.iter().filter_map(|id| recording.event(*id)) {
         let step = findings.and_then(|findings| findings.find_step(event.id));
         let class = match step.map(|step| step.need) {
-            _ if Some(event.id) == focus => " class=\"bad\"",
+            _ if recording.is_evidence(event.id) => " class=\"bad\"",
             Some(Necessity::Spare) => " class=\"spare\" title=\"not needed\"",
+            _ if matches!(event.kind, EventKind::Begin { .. } | EventKind::Crash) => {
+                " class=\"fault\""
+            }
             Some(Necessity::Needed | Necessity::Untried) | None => "",
         };
         let (participant_cell, description) = match step {
-            Some(step) => (String::new(), escape_markup(&step.sentence)),
-            None => {
-                let participant_cell =
-                    format!("<td>{}</td>", escape_markup(&recording.describe_location(&event)));
-                (participant_cell, escape_markup(&recording.describe_event(&event)))
+            Some(step) if !recording.has_programs() => {
+                (String::new(), escape_markup(&step.sentence))
+            }
+            _ => {
+                let place = recording.locate_row(recording.row_ends(&event), " -> ");
+                let mut parts = recording.row_parts(&event);
+                parts.extend(recording.new_role(&event).map(|role| format!("becomes {role}")));
+                (format!("<td>{}</td>", escape_markup(&place)), escape_markup(&parts.join(" · ")))
             }
         };
         let description = description + &logs::render_event_logs(recording, event.id);
+        let description = description.trim_start_matches("<br>");
         let _ = writeln!(
             table,
             "<tr{class}><td><a \
@@ -327,8 +334,8 @@ fn build_inspector_data(recording: &Recording, events: &[EventId], cursor: Event
         let mut entry = json!({
             "id": event.id.0,
             "at": event.at.to_string(),
-            "place": recording.describe_location(&event),
-            "words": recording.describe_event(&event),
+            "place": recording.locate_row(recording.row_ends(&event), " -> "),
+            "words": recording.row_parts(&event).join(" · "),
             "cause": event.cause.0,
             "news": changes,
         });

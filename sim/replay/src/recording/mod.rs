@@ -1,8 +1,10 @@
 //! The in-memory form of a recorded run, indexed for looking up the state at any event.
 
 pub(crate) mod event_store;
+pub(crate) mod log_lines;
 pub(crate) mod programs;
 pub(crate) mod read;
+pub(crate) mod rows;
 pub(crate) mod status;
 pub(crate) mod string_pool;
 pub(crate) mod tracks;
@@ -22,7 +24,8 @@ use squall_engine::sim::Violation;
 use squall_engine::subject::Report;
 use squall_engine::trace::{Header, Line, OperationRecord, Reader, Recorder, RunState, Sides};
 use squall_engine::view::View;
-use squall_explore::story::{Selection, describe_program_event};
+use squall_explore::story::{Folding, RequestRecord, Selection, describe_program_event};
+use squall_explore::sweep::failures::TraitCounts;
 use std::sync::OnceLock;
 
 /// A participant of the run, displayed as one column of the space-time diagram.
@@ -60,6 +63,13 @@ pub struct Recording {
     effect_starts: Vec<u32>,
     effects: Vec<u32>,
     story: OnceLock<Option<Selection>>,
+    has_programs: bool,
+    folding: OnceLock<Folding>,
+    log_lines: OnceLock<Vec<log_lines::Line>>,
+    /// The passing runs of the sweep that has found this run.
+    passes: Option<TraitCounts>,
+    /// The invocations and completions in order, each with its index in `operations`.
+    operation_events: OnceLock<Vec<(EventId, usize)>>,
 }
 
 impl Recording {
@@ -101,16 +111,22 @@ impl Recording {
     /// Returns the log records of an event, in order.
     #[must_use]
     pub fn logs(&self, event: EventId) -> Vec<LogRecord> {
+        let mut records = self.logs_and_requests(event);
+        records.retain(|record| record.target != RequestRecord::TARGET);
+        records
+    }
+
+    pub(crate) fn logs_and_requests(&self, event: EventId) -> Vec<LogRecord> {
         let mut records = self.logs.get(event);
         if let Some(filter) = &self.log_filter {
-            records.retain(|record| filter.keeps(record));
+            records.retain(|record| filter.keeps(record) || record.target == RequestRecord::TARGET);
         }
         records
     }
 
     /// Hides the log records that `filter` rejects. `None` shows all that were recorded.
     pub fn set_log_filter(&mut self, filter: Option<LogFilter>) {
-        self.log_filter = filter;
+        (self.log_filter, self.log_lines) = (filter, OnceLock::new());
     }
 
     /// Returns the event with the given id, without its text.
@@ -340,9 +356,17 @@ impl Recording {
     /// Returns the operation that was invoked or completed at `event`.
     #[must_use]
     pub fn operation(&self, event: EventId) -> Option<&OperationRecord> {
-        let is_match =
-            |other: &&OperationRecord| other.invoked == event || other.completed == Some(event);
-        self.operations.iter().find(is_match)
+        let events = self.operation_events.get_or_init(|| {
+            let mut events = Vec::new();
+            for (index, call) in self.operations.iter().enumerate() {
+                events
+                    .extend(call.completed.into_iter().chain([call.invoked]).map(|id| (id, index)));
+            }
+            events.sort_unstable();
+            events
+        });
+        let (id, index) = events.get(events.partition_point(|(id, _)| *id < event))?;
+        if *id == event { self.operations.get(*index) } else { None }
     }
 }
 
@@ -445,6 +469,11 @@ impl TraceAssembler {
         let fault_events = all.filter(|event| is_fault_event(event.kind));
         Ok(Recording {
             fault_events: fault_events.map(|event| event.id).collect(),
+            has_programs: self.nodes.iter().any(programs::is_program),
+            folding: OnceLock::new(),
+            log_lines: OnceLock::new(),
+            passes: None,
+            operation_events: OnceLock::new(),
             header: self.header,
             lanes: self.lanes,
             operations: self.operations,

@@ -1,16 +1,26 @@
-//! Decides which events and fields of real programs are hidden by default.
+//! Decides how the names and fields of real programs are shown.
 
 use super::Recording;
-use squall_engine::event::{Event, EventKind};
+use super::tracks::NodeHistory;
 use squall_engine::run::Ending;
+use squall_engine::scenario::fault::BeforeSync;
 use squall_explore::short_names::ShortNames;
+use squall_explore::sweep::failures::TraitCounts;
 
 /// The log target of the lines that programs print.
 pub(crate) const OUTPUT_TARGET: &str = "stdio";
 /// A field that the view of every real program has.
 const OUTPUT_FIELD: &str = "prints";
-/// The fields that change all the time and explain little. Older traces have `said so far`.
-const INTERNAL_FIELDS: [&str; 3] = ["connections", "hash of sent bytes", "said so far"];
+/// The fields that explain little, or repeat the logs. Older traces have `said so far`.
+const INTERNAL_FIELDS: [&str; 7] = [
+    BeforeSync::ACROSS_BLOCKS_FIELD,
+    "connections",
+    "hash of sent bytes",
+    "said so far",
+    OUTPUT_FIELD,
+    "printed before",
+    "printed earlier",
+];
 
 impl Recording {
     /// Gives real programs their short names, for a view that only people read.
@@ -29,37 +39,48 @@ impl Recording {
         if let Ending::Violated(violation) = &mut self.outcome.ending {
             texts.push(&mut violation.sentence);
         }
+        texts.extend(self.outcome.oversights.iter_mut().map(|warning| &mut warning.sentence));
+        let mut seen = self.outcome.stats.observations();
+        for route in &mut seen.requests {
+            texts.extend([&mut route.client, &mut route.server]);
+            if let Some(availability) = &mut route.availability {
+                texts.push(&mut availability.name);
+                texts.extend(availability.longest_outage.as_mut().and_then(|it| it.fault.as_mut()));
+            }
+        }
+        texts.extend(seen.ended_processes.iter_mut().map(|it| &mut it.node));
+        texts.extend(seen.repeated_lines.iter_mut().map(|it| &mut it.node));
+        texts.extend(seen.unresolved_names.iter_mut().map(|it| &mut it.node));
+        texts.extend(seen.failures.iter_mut().map(|it| &mut it.sentence));
         for text in texts {
             *text = shorten(text);
         }
+        self.outcome.stats.set_observations(&seen);
     }
 
     /// Returns true if the nodes are real programs.
     pub(crate) fn has_programs(&self) -> bool {
-        (0..self.header.nodes.len()).any(|node| self.is_program(node))
+        self.has_programs
     }
 
-    /// Returns true for a program's wake-up or bare TCP acknowledgement that has no output. Notes
-    /// are appended to an event's text, so an event with output has a longer one.
-    pub(crate) fn is_internal_event(&self, event: &Event) -> bool {
-        matches!(
-            (event.kind, self.text(event.id)),
-            (EventKind::Timer, Some("Wake"))
-                | (EventKind::Deliver { .. } | EventKind::Lost { .. }, Some("acknowledges"))
-        )
+    /// Highlights the lines whose templates none of these passing runs has printed.
+    #[doc(hidden)]
+    pub fn compare_with(&mut self, passes: TraitCounts) {
+        (self.passes, self.log_lines, self.story) =
+            (Some(passes), Default::default(), Default::default());
     }
 
     /// Returns true for a field of a program that is hidden by default.
     pub(crate) fn is_internal_field(&self, node: usize, name: &str) -> bool {
-        INTERNAL_FIELDS.contains(&name) && self.is_program(node)
+        INTERNAL_FIELDS.contains(&name) && is_program(&self.nodes[node])
     }
 
     /// Returns the names of a node's fields, without the internal ones of a program.
     pub(crate) fn main_field_names(&self, node: usize) -> impl Iterator<Item = &str> {
         self.field_names(node).filter(move |name| !self.is_internal_field(node, name))
     }
+}
 
-    fn is_program(&self, node: usize) -> bool {
-        self.field_names(node).any(|name| name == OUTPUT_FIELD)
-    }
+pub(super) fn is_program(node: &NodeHistory) -> bool {
+    node.fields.iter().any(|(name, _)| **name == *OUTPUT_FIELD)
 }

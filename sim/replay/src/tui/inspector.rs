@@ -14,6 +14,8 @@ pub(crate) enum Inspector {
     /// The session has yet to run the command, or to make a dump if the command is empty.
     Requested(String),
     Result(Page),
+    /// The whole text of a log line.
+    Line(String),
 }
 
 pub(crate) struct Page {
@@ -32,7 +34,9 @@ impl Inspector {
     /// Applies a key. Returns `None` if the key closes the inspector.
     pub(crate) fn handle_key(mut self, key: Key) -> Option<Inspector> {
         match (&mut self, key) {
-            (_, Key::Escape) | (Inspector::Result(_), Key::Char('q' | 'i')) => return None,
+            (_, Key::Escape)
+            | (Inspector::Line(_), _)
+            | (Inspector::Result(_), Key::Char('q' | 'i')) => return None,
             (Inspector::Prompt(text), Key::Enter) => {
                 return Some(Inspector::Requested(text.trim().to_string()));
             }

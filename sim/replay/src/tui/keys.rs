@@ -4,7 +4,8 @@
 
 use crate::recording::Recording;
 use crate::tui::navigation;
-use crate::tui::view::{CausalFilter, Panel, Prompt, ScreenExport, View};
+use crate::tui::rows::RowFilter;
+use crate::tui::view::{CausalFilter, Panel, Panes, Prompt, ScreenExport, View};
 use crate::what_if::WhatIfChange;
 use squall_check::markup::format_count;
 
@@ -41,6 +42,32 @@ pub enum Key {
     Escape,
     /// The Backspace key.
     Backspace,
+}
+
+impl Key {
+    /// Applies this key to an open prompt. Returns its text if the key submits it.
+    pub(crate) fn edit(self, input: &mut Option<String>) -> Option<String> {
+        match self {
+            Key::Enter => return input.take(),
+            Key::Escape => *input = None,
+            Key::Backspace => _ = input.as_mut()?.pop(),
+            Key::Ctrl('u') => input.as_mut()?.clear(),
+            Key::Char(ch) => input.as_mut()?.push(ch),
+            _ => {}
+        }
+        None
+    }
+}
+
+/// An action that is slow, or that needs more than a [`View`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Deferred {
+    /// Finds the next search match if true, and otherwise the previous one.
+    Find(bool),
+    Inspect,
+    Logs,
+    Unfold,
+    Zoom(i32),
 }
 
 /// The action that the caller must perform after a key press.
@@ -85,7 +112,7 @@ enum Action {
     Violation(bool),
     OpenPrompt(Prompt),
     Back,
-    SearchMatch(bool),
+    Defer(Deferred),
     ClearFilter,
     Cone,
     Concurrent,
@@ -104,7 +131,6 @@ enum Action {
     WhatIf,
     SwitchRun,
     SaveRepro,
-    Inspect,
     Group,
     Open,
     Help,
@@ -143,8 +169,6 @@ impl KeyBinding {
 
 use Action as A;
 use Key::{Char, Ctrl};
-
-pub(crate) const INSPECT_KEY: Key = Char('i');
 
 static KEYMAP: &[KeyBinding] = &[
     bind(&[Char('j'), Key::Down], "j ↓", A::Step(1), "next event; 5j moves five events", "time")
@@ -205,8 +229,8 @@ static KEYMAP: &[KeyBinding] = &[
         "search",
     )
     .with_hint(4, "/ find"),
-    bind(&[Char('n')], "n", A::SearchMatch(true), "next match", "search"),
-    bind(&[Char('N')], "N", A::SearchMatch(false), "previous match", "search"),
+    bind(&[Char('n')], "n", A::Defer(Deferred::Find(true)), "next match", "search"),
+    bind(&[Char('N')], "N", A::Defer(Deferred::Find(false)), "previous match", "search"),
     bind(&[Char('f')], "f", A::OpenPrompt(Prompt::Filter), "show only matching events", "search")
         .with_hint(6, "f filter"),
     bind(&[Char('F')], "F", A::ClearFilter, "clear the filter", "search"),
@@ -239,6 +263,16 @@ static KEYMAP: &[KeyBinding] = &[
     ),
     bind(&[Char('u')], "u", A::Unchanged, "show or hide unchanged fields", "state"),
     bind(&[Char('w')], "w", A::Field, "select the next field, for { and }", "state"),
+    bind(&[Char('L')], "L", A::Defer(Deferred::Logs), "show the logs of all nodes", "panels"),
+    bind(
+        &[Char('p')],
+        "p",
+        A::Defer(Deferred::Unfold),
+        "unfold or fold the packets of real programs",
+        "view",
+    ),
+    bind(&[Char('>')], ">", A::Defer(Deferred::Zoom(1)), "zoom into the timeline", "view"),
+    bind(&[Char('<')], "<", A::Defer(Deferred::Zoom(-1)), "zoom out of the timeline", "view"),
     bind(&[Char('t')], "t", A::SpaceByTime, "space rows by time", "view"),
     bind(&[Char('o')], "o", A::Group, "group lanes by kind, by zone, or not at all", "view"),
     bind(&[Char(' ')], "Space", A::Play, "play or pause", "view"),
@@ -275,9 +309,9 @@ static KEYMAP: &[KeyBinding] = &[
         "branch",
     ),
     bind(
-        &[INSPECT_KEY],
+        &[Char('i')],
         "i",
-        A::Inspect,
+        A::Defer(Deferred::Inspect),
         "inspect a real program here, or run a command on it",
         "branch",
     ),
@@ -334,14 +368,39 @@ pub fn help_lines(panel: Panel) -> Vec<String> {
 
 /// Applies a key press to the view. `page` is the number of rows that Page Up and Page Down move.
 pub fn handle_key(recording: &Recording, view: &mut View, key: Key, page: u16) -> KeyOutcome {
+    let row_filter = |view: &View| RowFilter::new(recording, view, &Panes::default());
+    let (before, mut deferred) = (row_filter(view), None);
+    let outcome = apply_key(recording, view, key, page, &mut deferred);
+    if row_filter(view) != before {
+        view.rebuild_rows(recording);
+    }
+    if let Some(Deferred::Find(forward)) = deferred {
+        let found = navigation::prepare_search(view, forward)(recording);
+        navigation::jump_to_match(view, found, forward);
+    }
+    outcome
+}
+
+/// Like [`handle_key`], but leaves it to the caller to rebuild the rows and to perform `deferred`.
+pub(crate) fn apply_key(
+    recording: &Recording,
+    view: &mut View,
+    key: Key,
+    page: u16,
+    deferred: &mut Option<Deferred>,
+) -> KeyOutcome {
     // Ctrl-c and Ctrl-l work even while a prompt or the help screen is open.
     match key {
         Ctrl('c') => return KeyOutcome::Quit,
         Ctrl('l') => return KeyOutcome::Redraw,
         _ => view.remark = None,
     }
-    if view.input.is_some() {
-        return navigation::handle_prompt_key(recording, view, key);
+    if let Some((prompt, _)) = view.input {
+        let outcome = navigation::handle_prompt_key(recording, view, key);
+        if (prompt, key) == (Prompt::Search, Key::Enter) && view.remark.is_none() {
+            *deferred = view.search.as_ref().map(|_| Deferred::Find(true));
+        }
+        return outcome;
     }
     if view.help.is_some() {
         return handle_help_key(view, key);
@@ -359,6 +418,9 @@ pub fn handle_key(recording: &Recording, view: &mut View, key: Key, page: u16) -
         Some(_) | None => {
             select_pending_panel(view);
         }
+    }
+    if let Some(KeyBinding { action: A::Defer(action), .. }) = binding {
+        *deferred = Some(*action);
     }
     let reply = binding.map(|binding| perform_action(recording, view, binding.action, page));
     (view.count, view.panel_before) = (0, None);
@@ -447,25 +509,20 @@ fn perform_action(recording: &Recording, view: &mut View, action: Action, page: 
             ));
         }
         A::Back => navigation::jump_back(view),
-        A::SearchMatch(forward) => navigation::jump_to_match(recording, view, forward),
-        A::ClearFilter => {
-            view.filter = None;
-            view.rebuild_rows(recording);
-        }
-        A::Cone => navigation::cycle_causal_filter(recording, view),
+        A::ClearFilter => view.filter = None,
+        A::Cone => navigation::cycle_causal_filter(view),
         A::Concurrent => {
             let keep = (CausalFilter::Concurrent, view.cursor);
             let off = view.keep.is_some_and(|(keep, _)| keep == CausalFilter::Concurrent);
             view.keep = (!off).then_some(keep);
-            view.rebuild_rows(recording);
         }
         A::Tab(by) => navigation::cycle_panel(view, by),
-        // `handle_digit` has already handled the panel number, and the session opens the inspector.
-        A::Panel | A::Inspect => {}
+        // `handle_digit` has already handled the panel number.
+        A::Panel | A::Defer(_) => {}
         A::Open => (view.panel, view.popup) = (Panel::Event, true),
         A::Maximize => view.alone = !view.alone,
         A::Help => view.help = Some(0),
-        A::Close => navigation::handle_escape(recording, view),
+        A::Close => navigation::handle_escape(view),
         A::Quit => return KeyOutcome::Quit,
         A::Suspend => return KeyOutcome::Suspend,
         A::Redraw => return KeyOutcome::Redraw,

@@ -9,6 +9,7 @@ use crate::tui::view::{CausalFilter, LaneGrouping, Panel, Prompt, ScreenExport, 
 use crate::what_if::{self, WhatIfChange};
 use squall_engine::ids::{EventId, Time};
 use squall_engine::units::Span;
+use squall_explore::job;
 use std::cmp::Reverse;
 
 /// Maximum length of the jump history.
@@ -166,45 +167,54 @@ pub(crate) fn jump_to_violation(recording: &Recording, view: &mut View, forward:
     }
 }
 
-/// Jumps to the next or previous search match. Wraps around at either end, with a status message.
-pub(crate) fn jump_to_match(recording: &Recording, view: &mut View, forward: bool) {
-    let Some(search) = view.search.clone() else {
+/// Returns a function that finds the next or previous search match, and wraps around at either end.
+pub(crate) fn prepare_search(
+    view: &View,
+    forward: bool,
+) -> impl FnOnce(&Recording) -> Option<EventId> + use<> {
+    let (search, mut rows, here) = (view.search.clone(), view.rows.to_vec(), view.cursor);
+    let is_filtered = view.is_filtered();
+    move |recording| {
+        let search = search?;
+        if recording.has_programs() && !is_filtered {
+            rows.extend(recording.log_lines().iter().map(|line| line.event));
+            rows.sort();
+            rows.dedup();
+        }
+        let start = rows.partition_point(|id| *id < here || forward && *id == here);
+        rows.rotate_left(start);
+        if !forward {
+            rows.reverse();
+        }
+        let mut rows = rows.into_iter().take_while(|_| !job::is_cancelled());
+        rows.find(|id| recording.event(*id).is_some_and(|event| search.matches(recording, &event)))
+    }
+}
+
+/// Jumps to the result of [`prepare_search`], or says why there is none.
+pub(crate) fn jump_to_match(view: &mut View, to: Option<EventId>, forward: bool) {
+    let (Some(search), here) = (&view.search, view.cursor) else {
         view.remark = Some("no search; / starts one".to_string());
         return;
-    };
-    let is_match = |id: &&EventId| {
-        recording.event(**id).is_some_and(|event| search.matches(recording, &event))
-    };
-    let (rows, here) = (view.rows.clone(), view.cursor);
-    let to = match forward {
-        true => {
-            let (before, after) = rows.split_at(rows.partition_point(|id| *id <= here));
-            after.iter().chain(before).find(is_match)
-        }
-        false => {
-            let (before, after) = rows.split_at(rows.partition_point(|id| *id < here));
-            before.iter().rev().chain(after.iter().rev()).find(is_match)
-        }
     };
     let (text, rest) = (search.text(), if view.is_filtered() { " in these rows" } else { "" });
     view.remark = match to {
         None => Some(format!("no `{text}`{rest}")),
-        Some(to) if *to == here => Some(format!("no other `{text}`{rest}")),
-        Some(to) if forward && *to < here => Some("search wrapped to the start".to_string()),
-        Some(to) if !forward && *to > here => Some("search wrapped to the end".to_string()),
+        Some(to) if to == here => Some(format!("no other `{text}`{rest}")),
+        Some(to) if forward && to < here => Some("search wrapped to the start".to_string()),
+        Some(to) if !forward && to > here => Some("search wrapped to the end".to_string()),
         Some(_) => None,
     };
-    jump_to(view, to.copied());
+    jump_to(view, to);
 }
 
-pub(crate) fn cycle_causal_filter(recording: &Recording, view: &mut View) {
+pub(crate) fn cycle_causal_filter(view: &mut View) {
     view.keep = match view.keep {
         Some((CausalFilter::Past, at)) => Some((CausalFilter::Future, at)),
         Some((CausalFilter::Future, at)) => Some((CausalFilter::Both, at)),
         Some((CausalFilter::Both, _)) => None,
         Some((CausalFilter::Concurrent, _)) | None => Some((CausalFilter::Past, view.cursor)),
     };
-    view.rebuild_rows(recording);
 }
 
 pub(crate) fn cycle_panel(view: &mut View, by: i64) {
@@ -232,7 +242,7 @@ pub(crate) fn cycle_lane_grouping(recording: &Recording, view: &mut View) {
 
 /// Handles Escape: closes the panel if one is open, else clears the search, else clears the causal
 /// and story filters. Never quits.
-pub(crate) fn handle_escape(recording: &Recording, view: &mut View) {
+pub(crate) fn handle_escape(view: &mut View) {
     if view.alone {
         view.alone = false;
     } else if view.popup && view.small {
@@ -242,7 +252,6 @@ pub(crate) fn handle_escape(recording: &Recording, view: &mut View) {
     } else if view.keep.is_some() || view.story {
         view.keep = None;
         view.story = false;
-        view.rebuild_rows(recording);
     }
 }
 
@@ -337,16 +346,8 @@ fn submit_prompt(recording: &Recording, view: &mut View, prompt: Prompt, text: &
         }
     };
     match prompt {
-        Prompt::Search => {
-            view.search = query;
-            if view.search.is_some() {
-                jump_to_match(recording, view, true);
-            }
-        }
-        Prompt::Filter => {
-            view.filter = query;
-            view.rebuild_rows(recording);
-        }
+        Prompt::Search => view.search = query,
+        Prompt::Filter => view.filter = query,
         Prompt::Goto | Prompt::SetMark | Prompt::GoMark => {}
         Prompt::WhatIf | Prompt::Delay | Prompt::Export | Prompt::Help => {}
     }

@@ -112,12 +112,17 @@ impl Term {
         match self {
             Term::Kind(kind) => event_kind_name(event.kind) == kind,
             Term::Text(text) => {
-                contains_ignore_case(&recording.describe_event(event), text) || has_log(text)
+                contains_ignore_case(&recording.describe_event(event), text)
+                    || has_log(text)
+                    || recording.has_programs()
+                        && contains_ignore_case(&recording.describe_row(event), text)
             }
             Term::Log(text) => has_log(text),
             Term::Message(text) => match event.kind {
                 EventKind::Deliver { .. } | EventKind::Lost { .. } => {
                     contains_ignore_case(&recording.describe_event(event), text)
+                        || recording.has_programs()
+                            && contains_ignore_case(&recording.describe_row(event), text)
                 }
                 _ => false,
             },

@@ -1,19 +1,30 @@
 //! An interactive replay session, which holds the original run and the what-if runs derived from
 //! it.
 
+use crate::findings::Findings;
 use crate::recording::Recording;
-use crate::tui::frame::{Theme, render_frame};
+use crate::tui::background::{LoadedRepro, Task, Worker};
+use crate::tui::frame::{RenderContext, Theme, render_scene, render_text_page};
 use crate::tui::inspector::Inspector;
-use crate::tui::keys::{INSPECT_KEY, Key, KeyOutcome, handle_key, select_pending_panel};
-use crate::tui::view::View;
+use crate::tui::keys::{Deferred, Key, KeyOutcome, apply_key, select_pending_panel};
+use crate::tui::log_pane::{LogAction, LogFilter, LogPane, LogRow};
+use crate::tui::navigation;
+use crate::tui::rows::RowFilter;
+use crate::tui::terminal::App;
+use crate::tui::view::{Panes, Prompt, View};
 use crate::what_if::{
     Runner, SavedPlan, WhatIfChange, WhatIfRun, crash_target, format_no_runner_message,
 };
 use ratatui::buffer::Buffer;
 use squall_engine::event::Event;
 use squall_engine::ids::EventId;
+use squall_explore::repro::Origin;
 use std::mem::discriminant;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+const ZOOM_MAX: u32 = 16;
 
 /// An interactive replay of a run and its what-if runs.
 pub struct Session<'a> {
@@ -23,15 +34,59 @@ pub struct Session<'a> {
     /// The command that reopens the original run with a runner available.
     command: Option<String>,
     inspector: Option<Inspector>,
+    /// Without a worker, every action is complete when its call returns.
+    worker: Option<Worker>,
+    /// The origin of the plan, if the worker can run it.
+    origin: Option<Origin>,
+    /// At most one task of each activity, with the index of its run.
+    tasks: Vec<(Activity, usize, Task<Done>)>,
+    /// Text that has yet to be copied to the clipboard.
+    pub(crate) clip: Option<String>,
 }
 
 /// An open run and its view state.
 struct OpenRun {
-    recording: Rc<Recording>,
+    recording: Arc<Recording>,
     view: View,
+    panes: Panes,
+    /// The filter of `view.rows`.
+    shown: RowFilter,
+    /// The filter of the latest scan, which may not have ended.
+    wanted: RowFilter,
     /// Index of the run that this what-if run was derived from.
     parent: usize,
     saved: Option<SavedPlan>,
+}
+
+impl OpenRun {
+    fn new(recording: Arc<Recording>, view: View, parent: usize) -> OpenRun {
+        let panes = Panes::default();
+        let shown = RowFilter::new(&recording, &view, &panes);
+        OpenRun { recording, view, panes, wanted: shown.clone(), shown, parent, saved: None }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Activity {
+    Rows,
+    Search,
+    Logs,
+    Story,
+    /// A what-if, an inspection or the saving of a repro.
+    Rerun,
+}
+
+type TaskResult = Result<Done, String>;
+
+/// The result of a task.
+enum Done {
+    Rows(RowFilter, Vec<EventId>),
+    Match { found: Option<EventId>, forward: bool },
+    Logs(LogFilter, Vec<LogRow>),
+    Findings(Findings),
+    WhatIf { run: Box<WhatIfRun>, rows: Vec<EventId>, cursor: EventId },
+    Inspection(Vec<String>),
+    Saved { plan: SavedPlan, copies: bool },
 }
 
 impl std::fmt::Debug for Session<'_> {
@@ -49,14 +104,42 @@ impl<'a> Session<'a> {
         view: View,
         runner: Option<&'a mut dyn Runner>,
     ) -> Session<'a> {
-        let recording = Rc::new(recording);
+        Session { runner, ..Session::for_run(OpenRun::new(Arc::new(recording), view, 0)) }
+    }
+
+    fn for_run(run: OpenRun) -> Session<'a> {
         Session {
-            runs: vec![OpenRun { recording, view, parent: 0, saved: None }],
+            runs: vec![run],
             current: 0,
-            runner,
+            runner: None,
             command: None,
             inspector: None,
+            worker: None,
+            origin: None,
+            tasks: Vec::new(),
+            clip: None,
         }
+    }
+
+    pub(crate) fn for_repro(repro: &LoadedRepro, rows: Vec<EventId>, worker: Worker) -> Self {
+        let view =
+            View { rows: Rc::new(rows), ..View::without_rows(&repro.recording, &repro.command) };
+        let session = Session::for_run(OpenRun::new(repro.recording.clone(), view, 0));
+        session.in_background(worker, repro.origin.clone())
+    }
+
+    /// Moves slow actions to other threads, whose results [`App::poll`] collects. A failure of real
+    /// programs opens at its outline.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_background(mut self, worker: Worker, origin: Option<Origin>) -> Self {
+        (self.worker, self.origin) = (Some(worker), origin);
+        let OpenRun { recording, view, panes, .. } = &mut self.runs[0];
+        if recording.has_programs() && recording.focus() == Some(view.cursor) {
+            (view.story, panes.is_outline) = (true, true);
+            self.refresh_rows();
+        }
+        self
     }
 
     /// Sets the command to suggest when an action needs the protocol's code but the session has no
@@ -77,68 +160,218 @@ impl<'a> Session<'a> {
         &self.runs[self.current].view
     }
 
-    pub(crate) fn recording_and_view_mut(&mut self) -> (&Recording, &mut View) {
-        let OpenRun { recording, view, .. } = &mut self.runs[self.current];
-        (recording, view)
+    pub(crate) fn parts_mut(&mut self) -> (&Recording, &mut View, &mut Panes) {
+        let OpenRun { recording, view, panes, .. } = &mut self.runs[self.current];
+        (recording, view, panes)
     }
 
     /// Applies a key press to the current view, and returns the action that the caller must still
     /// perform.
     pub fn handle_key(&mut self, key: Key, page: u16) -> KeyOutcome {
-        if !matches!(key, Key::Ctrl('c' | 'l' | 'z'))
-            && let Some(inspector) = self.inspector.take()
-        {
-            self.inspector = inspector.handle_key(key);
+        if !matches!(key, Key::Ctrl('c' | 'l' | 'z')) && self.intercept_key(key, page) {
             return KeyOutcome::Show;
         }
-        let OpenRun { recording, view, .. } = &mut self.runs[self.current];
-        if key == INSPECT_KEY && view.input.is_none() && view.help.is_none() {
-            (self.inspector, view.playing) = (Some(Inspector::Prompt(String::new())), 0);
+        let ((recording, view, panes), mut deferred) = (self.parts_mut(), None);
+        let outcome = apply_key(recording, view, key, page, &mut deferred);
+        // The user has not asked for the outline, so it must not narrow a search or a filter.
+        let is_query = matches!(view.input, Some((Prompt::Search | Prompt::Filter, _)));
+        if panes.is_outline && (is_query || view.keep.is_some()) {
+            view.story = false;
         }
-        handle_key(recording, view, key, page)
+        if let Some(action) = deferred {
+            self.perform_deferred(action);
+        }
+        self.refresh_rows();
+        outcome
     }
 
-    /// Renders the current screen: that of [`render_frame`], or the result of an inspection.
+    /// Returns true if the inspector, a task or the log pane takes the key.
+    fn intercept_key(&mut self, key: Key, page: u16) -> bool {
+        if let Some(inspector) = self.inspector.take() {
+            self.inspector = inspector.handle_key(key);
+            return true;
+        }
+        let OpenRun { recording, view, panes, shown, wanted, .. } = &mut self.runs[self.current];
+        if view.input.is_some() || view.help.is_some() {
+            return false;
+        }
+        if key == Key::Escape && !self.tasks.is_empty() {
+            self.tasks.clear();
+            shown.restore(view, panes);
+            panes.logs.take_if(|pane| pane.rows.is_none());
+            (*wanted, view.remark) = (shown.clone(), Some("stopped".to_string()));
+            return true;
+        }
+        let Some(pane) = &mut panes.logs else { return false };
+        view.remark = None;
+        match pane.handle_key(recording, view.cursor, key, page.into()) {
+            LogAction::Pass => return false,
+            LogAction::Show => {}
+            LogAction::Close => panes.logs = None,
+            LogAction::Jump(event) => (view.cursor, view.count) = (event, 0),
+            LogAction::Remark(text) => view.remark = Some(text),
+            LogAction::Open(text) => self.inspector = Some(Inspector::Line(text)),
+            LogAction::Scan(filter) => self.scan_logs(filter),
+        }
+        true
+    }
+
+    fn perform_deferred(&mut self, action: Deferred) {
+        let OpenRun { recording, view, panes, .. } = &mut self.runs[self.current];
+        match action {
+            Deferred::Inspect => {
+                (self.inspector, view.playing) = (Some(Inspector::Prompt(String::new())), 0)
+            }
+            Deferred::Zoom(by) => panes.zoom = panes.zoom.saturating_add_signed(by).min(ZOOM_MAX),
+            Deferred::Unfold if recording.has_programs() => {
+                (panes.is_unfolded, view.story) = (!panes.is_unfolded, false);
+            }
+            Deferred::Unfold => view.remark = Some("only real programs have packets".to_string()),
+            Deferred::Logs => {
+                panes.logs = Some(LogPane::default());
+                self.scan_logs(LogFilter::default());
+            }
+            Deferred::Find(forward) => {
+                let search = navigation::prepare_search(view, forward);
+                self.scan(
+                    Activity::Search,
+                    Box::new(move |run| Done::Match { found: search(run), forward }),
+                );
+            }
+        }
+    }
+
+    fn scan_logs(&mut self, filter: LogFilter) {
+        self.scan(
+            Activity::Logs,
+            Box::new(move |run| Done::Logs(filter.clone(), filter.select(run))),
+        );
+    }
+
+    /// Rebuilds the rows if a filter has changed.
+    fn refresh_rows(&mut self) {
+        let OpenRun { recording, view, panes, wanted, .. } = &mut self.runs[self.current];
+        panes.is_outline &= view.story;
+        let filter = RowFilter::new(recording, view, panes);
+        if filter != *wanted {
+            wanted.clone_from(&filter);
+            self.scan(
+                Activity::Rows,
+                Box::new(move |run| Done::Rows(filter.clone(), filter.select(run))),
+            );
+        }
+    }
+
+    /// Starts work that reads the whole recording.
+    fn scan(&mut self, activity: Activity, work: Box<dyn FnOnce(&Recording) -> Done + Send>) {
+        let (run, recording) = (self.current, self.runs[self.current].recording.clone());
+        if self.worker.is_none() {
+            return self.finish(run, Ok(work(&recording)));
+        }
+        self.tasks.retain(|task| (task.0, task.1) != (activity, run));
+        self.tasks.push((activity, run, Task::spawn(move || Ok(work(&recording)))));
+    }
+
+    /// Starts work that runs plans, in place of any other. `work` also gets the selected event.
+    fn rerun(
+        &mut self,
+        activity: Activity,
+        work: impl Fn(&mut dyn Runner, &Recording, EventId) -> TaskResult + Send + 'static,
+    ) {
+        let (recording, at) = (self.runs[self.current].recording.clone(), self.view().cursor);
+        let mut result = Err(format_no_runner_message(&recording, self.command.as_deref(), at));
+        if let (Some(worker), Some(origin)) = (&self.worker, self.origin.clone()) {
+            self.tasks.retain(|task| !matches!(task.0, Activity::Story | Activity::Rerun));
+            let task = worker.submit(move |backend| {
+                backend
+                    .with_runner(&recording, &origin, &mut |it| result = work(it, &recording, at));
+                result
+            });
+            return self.tasks.push((activity, self.current, task));
+        }
+        if let Some(runner) = &mut self.runner {
+            result = work(&mut **runner, &recording, at);
+        }
+        self.finish(self.current, result);
+    }
+
+    fn finish(&mut self, index: usize, result: TaskResult) {
+        let OpenRun { view, panes, shown, saved, .. } = &mut self.runs[index];
+        match result {
+            Err(why) => self.show_message(why),
+            Ok(Done::Rows(filter, rows)) => (*shown, view.rows) = (filter, Rc::new(rows)),
+            Ok(Done::Match { found, forward }) => navigation::jump_to_match(view, found, forward),
+            Ok(Done::Logs(filter, rows)) => {
+                if let Some(pane) = &mut panes.logs {
+                    (pane.filter, pane.rows) = (filter, Some(rows));
+                }
+            }
+            Ok(Done::Findings(findings)) => view.findings = Some(Rc::new(findings)),
+            Ok(Done::WhatIf { run, rows, cursor }) => self.open_what_if(index, *run, rows, cursor),
+            Ok(Done::Inspection(lines)) => self.inspector = Some(Inspector::for_result(&lines)),
+            Ok(Done::Saved { plan, copies }) => {
+                view.command.clone_from(&plan.command);
+                view.remark = Some(format!("saved to {} · {}", plan.path, plan.command));
+                *saved = Some(plan);
+                if copies {
+                    self.copy_command(index);
+                }
+            }
+        }
+        self.refresh_rows();
+    }
+
+    /// Renders the current screen: that of [`render_frame`](crate::render_frame) with the log pane,
+    /// or the result of an inspection.
     #[must_use]
     pub fn render(&self, size: (u16, u16), theme: Theme) -> Buffer {
-        let (recording, view) = (self.recording(), self.view());
-        match &self.inspector {
-            Some(Inspector::Result(page)) => page.render(size, theme),
+        let OpenRun { recording, view, panes, .. } = &self.runs[self.current];
+        let remark = match &self.inspector {
+            Some(Inspector::Result(page)) => return page.render(size, theme),
+            Some(Inspector::Line(text)) => {
+                let characters: Vec<char> = text.chars().collect();
+                let rows = characters.chunks(usize::from(size.0.max(3) - 2)).map(String::from_iter);
+                return render_text_page(
+                    "Log line  Esc closes",
+                    &rows.collect::<Vec<_>>(),
+                    size,
+                    theme,
+                );
+            }
             Some(Inspector::Prompt(text)) => {
                 let node = crash_target(recording, view.cursor);
                 let name = node.map_or("all nodes", |node| recording.name(node));
-                let remark = Some(format!("inspect {name} (Enter, or a command): {text}"));
-                render_frame(recording, &View { remark, ..view.clone() }, size, theme)
+                Some(format!("inspect {name} (Enter, or a command): {text}"))
             }
-            _ => render_frame(recording, view, size, theme),
-        }
+            _ => view.remark.clone().or_else(|| self.describe_task()),
+        };
+        let view = &View { remark, ..view.clone() };
+        render_scene(&RenderContext { recording, view, panes }, size, theme)
     }
 
-    pub(crate) fn is_inspection_requested(&self) -> bool {
-        matches!(self.inspector, Some(Inspector::Requested(_)))
+    fn describe_task(&self) -> Option<String> {
+        let (activity, _, task) = self.tasks.last()?;
+        Some(task.describe(match activity {
+            Activity::Rows | Activity::Logs => "filtering",
+            Activity::Search => "searching",
+            Activity::Story => "finding the needed steps",
+            Activity::Rerun => "running",
+        }))
     }
 
     fn run_requested_inspection(&mut self) {
         let is_requested = |it: &mut Inspector| matches!(it, Inspector::Requested(_));
-        let Some(Inspector::Requested(command)) = self.inspector.take_if(is_requested) else {
-            return;
-        };
-        let OpenRun { recording, view, .. } = &self.runs[self.current];
-        let (at, node) = (view.cursor, crash_target(recording, view.cursor));
-        let result = match &mut self.runner {
-            Some(runner) => runner.inspect(recording, at, node, &command),
-            None => Err(format_no_runner_message(recording, self.command.as_deref(), at)),
-        };
-        match result {
-            Ok(lines) => self.inspector = Some(Inspector::for_result(&lines)),
-            Err(why) => self.show_message(why),
+        if let Some(Inspector::Requested(command)) = self.inspector.take_if(is_requested) {
+            self.rerun(Activity::Rerun, move |runner, run, at| {
+                runner.inspect(run, at, crash_target(run, at), &command).map(Done::Inspection)
+            });
         }
     }
 
     /// Treats a pending digit as a panel number, after no further key has arrived in time. Returns
     /// true if the view changed.
     pub fn select_pending_panel(&mut self) -> bool {
-        select_pending_panel(self.recording_and_view_mut().1)
+        select_pending_panel(self.parts_mut().1)
     }
 
     /// Performs the actions that need the runner or switch runs. Returns all other actions to the
@@ -146,11 +379,13 @@ impl<'a> Session<'a> {
     pub fn perform_action(&mut self, outcome: KeyOutcome) -> KeyOutcome {
         self.run_requested_inspection();
         match outcome {
-            KeyOutcome::Run(change) => self.run_what_if(&change),
+            KeyOutcome::Run(change) => self.run_what_if(change),
             KeyOutcome::Other => self.switch_run(),
-            KeyOutcome::Keep => self.save_current_run(),
+            KeyOutcome::Keep => self.save(false),
             KeyOutcome::Story => self.toggle_story(),
-            KeyOutcome::Copy => return self.copy_replay_command(),
+            // The command of a what-if run must refer to a file.
+            KeyOutcome::Copy if self.view().what_if.is_some() => self.save(true),
+            KeyOutcome::Copy => self.copy_command(self.current),
             KeyOutcome::Show
             | KeyOutcome::Quit
             | KeyOutcome::Suspend
@@ -158,42 +393,42 @@ impl<'a> Session<'a> {
             | KeyOutcome::Clip(_)
             | KeyOutcome::Export(_) => return outcome,
         }
-        KeyOutcome::Show
+        self.refresh_rows();
+        self.clip.take().map_or(KeyOutcome::Show, KeyOutcome::Clip)
     }
 
     fn show_message(&mut self, text: String) {
         self.runs[self.current].view.remark = Some(text);
     }
 
-    fn run_what_if(&mut self, change: &WhatIfChange) {
-        let OpenRun { recording, view, .. } = &self.runs[self.current];
-        let at = view.cursor;
-        let Some(runner) = &mut self.runner else {
-            let message = format_no_runner_message(recording, self.command.as_deref(), at);
-            return self.show_message(message);
-        };
-        match runner.what_if(recording, at, change) {
-            Ok(what_if) => self.open_what_if(what_if),
-            Err(why) => self.show_message(why),
-        }
+    /// Opens a what-if run, with the cursor at the first event that differs from the parent run.
+    fn run_what_if(&mut self, change: WhatIfChange) {
+        self.rerun(Activity::Rerun, move |runner, old, at| {
+            let run = Box::new(runner.what_if(old, at, &change)?);
+            let new = &run.recording;
+            let cursor = first_divergence(old, new).unwrap_or(at).min(new.last_event_id());
+            Ok(Done::WhatIf { rows: View::new(new, "").rows.to_vec(), cursor, run })
+        });
     }
 
-    /// Opens a what-if run, with the cursor at the first event that differs from the parent run.
-    fn open_what_if(&mut self, what_if: WhatIfRun) {
-        let (old, view) = (&self.runs[self.current].recording, &self.runs[self.current].view);
+    fn open_what_if(
+        &mut self,
+        parent: usize,
+        what_if: WhatIfRun,
+        rows: Vec<EventId>,
+        cursor: EventId,
+    ) {
+        let (old, view) = (&self.runs[parent].recording, &self.runs[parent].view);
         let new = what_if.recording;
-        let mut new_view = View::new(&new, &view.command);
-        let divergence = first_divergence(old, &new);
-        new_view.cursor = divergence.unwrap_or(view.cursor).min(new.last_event_id());
+        let mut new_view = View::without_rows(&new, &view.command);
+        (new_view.cursor, new_view.rows) = (cursor, Rc::new(rows));
         new_view.panel = view.panel;
         new_view.remark = Some(format!(
             "{} · b goes back · S saves it",
             format_what_if_verdict(old, &new, &what_if.share)
         ));
         new_view.what_if = Some(what_if.what);
-        let opened =
-            OpenRun { recording: Rc::new(new), view: new_view, parent: self.current, saved: None };
-        self.runs.push(opened);
+        self.runs.push(OpenRun::new(Arc::new(new), new_view, parent));
         self.current = self.runs.len() - 1;
     }
 
@@ -210,66 +445,66 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn save_current_run(&mut self) {
-        let message = match self.ensure_saved() {
-            Ok(saved) => format!("saved to {} · {}", saved.path, saved.command),
-            Err(why) => why,
-        };
-        self.show_message(message);
-    }
-
-    /// Saves the plan of the current run unless it is already saved, and returns the saved file's
-    /// details.
-    fn ensure_saved(&mut self) -> Result<SavedPlan, String> {
-        if let Some(saved) = &self.runs[self.current].saved {
-            return Ok(saved.clone());
+    /// Saves the plan of the current run unless it is already saved.
+    fn save(&mut self, copies: bool) {
+        if let Some(plan) = self.runs[self.current].saved.clone() {
+            return self.finish(self.current, Ok(Done::Saved { plan, copies }));
         }
-        let OpenRun { recording, view, .. } = &self.runs[self.current];
-        let Some(runner) = &mut self.runner else {
-            return Err(format_no_runner_message(recording, self.command.as_deref(), view.cursor));
-        };
-        let saved = runner.save(recording, view.cursor)?;
-        self.runs[self.current].view.command.clone_from(&saved.command);
-        self.runs[self.current].saved = Some(saved.clone());
-        Ok(saved)
+        self.rerun(Activity::Rerun, move |runner, run, at| {
+            Ok(Done::Saved { plan: runner.save(run, at)?, copies })
+        });
     }
 
-    /// Copies the command that opens the run at the cursor. A what-if run is saved first, so that
-    /// the command can refer to its file.
-    fn copy_replay_command(&mut self) -> KeyOutcome {
-        if self.view().what_if.is_some()
-            && let Err(why) = self.ensure_saved()
-        {
-            self.show_message(why);
-            return KeyOutcome::Show;
-        }
-        let command = format!("{} --at {}", self.view().command, self.view().cursor.0);
-        self.show_message(command.clone());
-        KeyOutcome::Clip(command)
+    /// Copies the command that opens a run at its cursor.
+    fn copy_command(&mut self, index: usize) {
+        let view = &mut self.runs[index].view;
+        view.remark = Some(format!("{} --at {}", view.command, view.cursor.0));
+        self.clip.clone_from(&view.remark);
     }
 
+    /// Shows the events that led to the violation, until the analysis knows which are needed.
     fn toggle_story(&mut self) {
-        let OpenRun { recording, view, .. } = &mut self.runs[self.current];
+        let OpenRun { recording, view, panes, .. } = &mut self.runs[self.current];
         if recording.violation().is_none() {
             return self.show_message("no violation, so there is no story".to_string());
         }
-        if !view.story && view.findings.is_none() {
-            // If there is no runner or the analysis takes too long, fall back to the events that
-            // led to the violation.
-            let result = self.runner.as_mut().map(|runner| runner.findings(recording));
-            match result {
-                Some(Ok(findings)) => view.findings = Some(Rc::new(findings)),
-                Some(Err(why)) => view.remark = Some(why),
-                None => {
-                    view.remark = Some(
-                        "a trace shows the violation's causes, but not which of them were needed"
-                            .into(),
-                    )
-                }
-            }
+        view.story = std::mem::take(&mut panes.is_outline) || !view.story;
+        if !view.story || view.findings.is_some() {
+            self.tasks.retain(|task| task.0 != Activity::Story);
+        } else if self.runner.is_some() || self.origin.is_some() {
+            self.rerun(Activity::Story, |runner, run, _| runner.findings(run).map(Done::Findings));
+        } else {
+            let message = "a trace shows the violation's causes, but not which of them were needed";
+            self.show_message(message.to_string());
         }
-        view.story = !view.story;
-        view.rebuild_rows(recording);
+    }
+}
+
+impl<'a> App<'a> for Session<'a> {
+    fn session(&mut self) -> Option<&mut Session<'a>> {
+        Some(self)
+    }
+
+    fn press(&mut self, key: Key, page: u16) -> KeyOutcome {
+        let outcome = self.handle_key(key, page);
+        self.perform_action(outcome)
+    }
+
+    fn poll(&mut self, timeout: Duration) -> bool {
+        let (was_busy, mut at) = (!self.tasks.is_empty(), 0);
+        while let Some((_, _, task)) = self.tasks.get(at) {
+            let Some(result) = task.wait(timeout) else {
+                at += 1;
+                continue;
+            };
+            let (_, run, _) = self.tasks.remove(at);
+            self.finish(run, result);
+        }
+        was_busy
+    }
+
+    fn draw(&self, size: (u16, u16), theme: Theme) -> Buffer {
+        self.render(size, theme)
     }
 }
 

@@ -3,7 +3,7 @@
 //! Invariant: the terminal is restored on every exit path, including errors, panics and signals.
 
 use crate::export::{Format, export};
-use crate::tui::frame::{Theme, frame_to_svg, frame_to_text, is_small_screen, render_frame};
+use crate::tui::frame::{Theme, frame_to_svg, frame_to_text, is_small_screen};
 use crate::tui::keys::{Key, KeyOutcome};
 use crate::tui::session::Session;
 use crate::tui::view::ScreenExport;
@@ -17,6 +17,7 @@ use crossterm::terminal::{
 use crossterm::{cursor, execute};
 use ratatui::Terminal;
 use ratatui::backend::CrosstermBackend;
+use ratatui::buffer::Buffer;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGTSTP};
 use signal_hook::iterator::{Handle, Signals};
 use signal_hook::low_level::emulate_default_handler;
@@ -37,6 +38,24 @@ pub struct ViewerOptions {
     pub mouse: bool,
 }
 
+/// A replay, or the sweep browser.
+pub trait App<'a> {
+    /// Returns the replay that is on the screen, if any.
+    fn session(&mut self) -> Option<&mut Session<'a>>;
+
+    /// Applies a key, and returns what the terminal must still do.
+    fn press(&mut self, key: Key, page: u16) -> KeyOutcome;
+
+    /// Collects the results of background work, and waits up to `timeout` for each. Returns true if
+    /// the screen may have changed.
+    fn poll(&mut self, timeout: Duration) -> bool;
+
+    /// Renders the screen.
+    fn draw(&self, size: (u16, u16), theme: Theme) -> Buffer;
+}
+
+/// How long a frame waits for background work, so that quick work shows no progress.
+const FRAME_DELAY: Duration = Duration::from_millis(15);
 /// Input poll timeout. Each timeout advances playback and the viewer's timers by one tick.
 const TICK: Duration = Duration::from_millis(50);
 /// Number of ticks for which the initial status message stays visible.
@@ -60,6 +79,15 @@ pub fn terminal_width() -> Option<u16> {
 /// # Errors
 /// Returns an error if terminal I/O fails.
 pub fn run_viewer(session: &mut Session<'_>, options: ViewerOptions) -> io::Result<()> {
+    run_app(session, options)
+}
+
+/// Like [`run_viewer`], for any [`App`].
+///
+/// # Errors
+/// Returns an error if terminal I/O fails.
+pub fn run_app(app: &mut dyn App<'_>, options: ViewerOptions) -> io::Result<()> {
+    let own_thread = std::thread::current().id();
     let (signalled, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
     let signal_handle = spawn_signal_handler(&signalled, &done)?;
     let previous_hook: Arc<dyn Fn(&std::panic::PanicHookInfo<'_>) + Send + Sync> =
@@ -70,12 +98,13 @@ pub fn run_viewer(session: &mut Session<'_>, options: ViewerOptions) -> io::Resu
     set_hook(Box::new(move |panic| {
         // A panic inside a simulation is part of that run's outcome, so the viewer keeps the
         // terminal.
-        if !hook_in_simulation.load(Ordering::Relaxed) {
+        if std::thread::current().id() == own_thread && !hook_in_simulation.load(Ordering::Relaxed)
+        {
             leave_full_screen();
         }
         chained_hook(panic);
     }));
-    let mut viewer = Viewer { session, options, page: 20, ticks: 0, idle_ticks: 0, in_simulation };
+    let mut viewer = Viewer { app, options, page: 20, ticks: 0, idle_ticks: 0, in_simulation };
     let result = enter_full_screen(options).and_then(|guard| {
         let result = viewer.run_event_loop(&signalled);
         drop(guard);
@@ -160,7 +189,7 @@ fn reset_terminal(mut terminal: impl Write) {
 }
 
 struct Viewer<'a, 'b> {
-    session: &'a mut Session<'b>,
+    app: &'a mut dyn App<'b>,
     options: ViewerOptions,
     page: u16,
     /// Number of ticks since the viewer was opened.
@@ -177,6 +206,10 @@ impl Viewer<'_, '_> {
         let mut screen = Terminal::new(CrosstermBackend::new(stdout()))?;
         let mut stale = true;
         while !signalled.load(Ordering::Relaxed) {
+            stale |= self.app.poll(FRAME_DELAY);
+            if let Some(text) = self.app.session().and_then(|session| session.clip.take()) {
+                copy_to_clipboard(&text)?;
+            }
             if stale {
                 self.draw(&mut screen)?;
             }
@@ -195,8 +228,10 @@ impl Viewer<'_, '_> {
         screen.draw(|frame| {
             let size = (frame.area().width, frame.area().height);
             self.page = size.1.saturating_sub(14).max(4);
-            self.session.recording_and_view_mut().1.small = is_small_screen(size);
-            let frame_buffer = self.session.render(size, self.options.look);
+            if let Some(session) = self.app.session() {
+                session.parts_mut().1.small = is_small_screen(size);
+            }
+            let frame_buffer = self.app.draw(size, self.options.look);
             frame.buffer_mut().content.clone_from(&frame_buffer.content);
         })?;
         Ok(())
@@ -204,16 +239,17 @@ impl Viewer<'_, '_> {
 
     /// Advances playback and timers by one tick. Returns true if the screen needs a redraw.
     fn tick(&mut self) -> bool {
+        let Some(session) = self.app.session() else { return false };
         self.ticks = self.ticks.saturating_add(1);
         self.idle_ticks = self.idle_ticks.saturating_add(1);
         let panel_selected =
-            self.idle_ticks == DIGIT_TIMEOUT_TICKS && self.session.select_pending_panel();
-        let (_, view) = self.session.recording_and_view_mut();
+            self.idle_ticks == DIGIT_TIMEOUT_TICKS && session.select_pending_panel();
+        let (_, view, _) = session.parts_mut();
         let greeting_expired = self.ticks == GREETING_TICKS && view.remark.take().is_some();
         let playing = view.playing;
         if playing > 0 {
             view.count = playing;
-            self.session.handle_key(Key::Char('j'), self.page);
+            session.handle_key(Key::Char('j'), self.page);
         }
         panel_selected || greeting_expired || playing > 0
     }
@@ -233,16 +269,8 @@ impl Viewer<'_, '_> {
         };
         let Some(key) = key else { return Ok(Some(false)) };
         self.idle_ticks = 0;
-        let outcome = self.session.handle_key(key, self.page);
-        if matches!(outcome, KeyOutcome::Run(_) | KeyOutcome::Story | KeyOutcome::Keep)
-            || self.session.is_inspection_requested()
-        {
-            self.session.recording_and_view_mut().1.remark = Some("running …".to_string());
-            self.draw(screen)?;
-            self.session.recording_and_view_mut().1.remark = None;
-        }
         self.in_simulation.store(true, Ordering::Relaxed);
-        let outcome = self.session.perform_action(outcome);
+        let outcome = self.app.press(key, self.page);
         self.in_simulation.store(false, Ordering::Relaxed);
         match outcome {
             KeyOutcome::Quit => return Ok(None),
@@ -265,8 +293,9 @@ impl Viewer<'_, '_> {
 
     /// Exports the screen or the causal past to a new file. Never overwrites an existing file.
     fn export_to_file(&mut self, format: ScreenExport, size: (u16, u16)) {
-        let (recording, view) = (self.session.recording(), self.session.view());
-        let render = || render_frame(recording, view, size, self.options.look);
+        let Some(session) = self.app.session() else { return };
+        let (recording, view) = (session.recording(), session.view());
+        let render = || session.render(size, self.options.look);
         let at = view.cursor;
         let (extension, bytes) = match format {
             ScreenExport::Text => ("txt", frame_to_text(&render()).into_bytes()),
@@ -280,7 +309,7 @@ impl Viewer<'_, '_> {
         };
         let path = format!("squall-{}.{extension}", at.0);
         let written = File::create_new(&path).and_then(|mut file| file.write_all(&bytes));
-        self.session.recording_and_view_mut().1.remark = Some(match written {
+        session.parts_mut().1.remark = Some(match written {
             Ok(()) => format!("saved to {path}"),
             Err(error) => format!("cannot write {path}: {error}"),
         });
@@ -292,12 +321,19 @@ impl Viewer<'_, '_> {
             MouseEventKind::ScrollUp => Key::Char('k'),
             MouseEventKind::Down(MouseButton::Left) => {
                 let size = crossterm::terminal::size().unwrap_or((80, 24));
-                let (recording, view) = self.session.recording_and_view_mut();
-                return crate::tui::frame::handle_click(recording, view, size, (column, row));
+                let Some(session) = self.app.session() else { return false };
+                let (recording, view, panes) = session.parts_mut();
+                return crate::tui::frame::handle_click(
+                    recording,
+                    view,
+                    panes,
+                    size,
+                    (column, row),
+                );
             }
             _ => return false,
         };
-        self.session.handle_key(key, self.page);
+        self.app.press(key, self.page);
         true
     }
 }

@@ -1,11 +1,11 @@
 //! The state of the replay viewer: cursor position, selected panel, filters and display settings.
 
-use crate::causality::{CausalCones, CausalOrder};
 use crate::findings::Findings;
 use crate::recording::Recording;
-use crate::story::build_story;
+use crate::tui::log_pane::LogPane;
 use crate::tui::query::Query;
-use squall_engine::event::{Event, EventKind};
+use crate::tui::rows::RowFilter;
+use squall_engine::event::EventKind;
 use squall_engine::ids::EventId;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -233,11 +233,29 @@ pub struct View {
     pub rows: Rc<Vec<EventId>>,
 }
 
+/// The display state that the released [`View`] has no fields for.
+#[derive(Debug, Default)]
+pub(crate) struct Panes {
+    /// Whether story mode shows only the outline of the story.
+    pub(crate) is_outline: bool,
+    /// Whether every packet of real programs has a row.
+    pub(crate) is_unfolded: bool,
+    /// How often the time span of the timeline is halved.
+    pub(crate) zoom: u32,
+    pub(crate) logs: Option<LogPane>,
+}
+
 impl View {
     /// Creates the initial view, with the cursor on the event that did the damage or, if no
     /// property was violated, on the first event.
     #[must_use]
     pub fn new(recording: &Recording, command: &str) -> View {
+        let mut view = View::without_rows(recording, command);
+        view.rebuild_rows(recording);
+        view
+    }
+
+    pub(crate) fn without_rows(recording: &Recording, command: &str) -> View {
         let at = recording.focus();
         let has_witnesses =
             recording.violation().is_some_and(|violation| !violation.witnesses.is_empty());
@@ -245,7 +263,7 @@ impl View {
         let is_violation = at == recording.violation().map(|violation| violation.event);
         let here = if is_violation { "this is the violation" } else { "this led to the violation" };
         let greeting = format!("{here} · {witness_hint}h its cause · s story · ? help");
-        let mut view = View {
+        View {
             cursor: at.unwrap_or(EventId(1)).max(EventId(1)).min(recording.last_event_id()),
             // For a failed run, start with the panel that explains the violation.
             panel: if at.is_some() { Panel::Invariants } else { Panel::State },
@@ -276,9 +294,7 @@ impl View {
             remark: at.map(|_| greeting),
             command: command.to_string(),
             rows: Rc::default(),
-        };
-        view.rebuild_rows(recording);
-        view
+        }
     }
 
     /// Returns true if a query filter, a causal filter or story mode is hiding events.
@@ -289,39 +305,7 @@ impl View {
 
     /// Recomputes the visible rows from the active filters.
     pub fn rebuild_rows(&mut self, recording: &Recording) {
-        let story_events = match &self.findings {
-            Some(findings) => add_violation_cause(recording, findings.story_events()),
-            None => build_story(recording),
-        };
-        let (first, last) = (EventId(1), recording.last_event_id());
-        let cones =
-            self.keep.map(|(keep, at)| (keep, CausalCones::new(recording, at, first, last)));
-        let has_programs = recording.has_programs();
-        let is_visible = |event: &Event| {
-            let inside = cones.as_ref().is_none_or(|(keep, cones)| {
-                match (keep, cones.causal_order(event.id)) {
-                    (_, CausalOrder::Here) => true,
-                    (CausalFilter::Past, cone) => cone == CausalOrder::Before,
-                    (CausalFilter::Future, cone) => cone == CausalOrder::After,
-                    (CausalFilter::Both, cone) => cone != CausalOrder::Concurrent,
-                    (CausalFilter::Concurrent, cone) => cone == CausalOrder::Concurrent,
-                }
-            });
-            let story = !self.story || story_events.binary_search(&event.id).is_ok();
-            let filter = self.filter.as_ref();
-            let passes_filter = match filter {
-                Some(filter) => filter.matches(recording, event),
-                None => {
-                    let is_internal = event.kind == EventKind::Idle
-                        || (has_programs && recording.is_internal_event(event));
-                    !is_internal || story_events.binary_search(&event.id).is_ok()
-                }
-            };
-            inside && story && passes_filter
-        };
-        let rows = recording.events().filter(is_visible).map(|event| event.id);
-        let rows: Vec<EventId> = rows.collect();
-        self.rows = Rc::new(rows);
+        self.rows = Rc::new(RowFilter::new(recording, self, &Panes::default()).select(recording));
     }
 
     /// Returns the row index of the cursor, or of the next visible event if the cursor's event is
@@ -366,14 +350,4 @@ impl View {
             DiffBase::Start => EventId(1),
         }
     }
-}
-
-/// Adds the direct cause of the focus to the story, even if that event changed no state.
-fn add_violation_cause(recording: &Recording, mut story_events: Vec<EventId>) -> Vec<EventId> {
-    let event = recording.focus().and_then(|focus| recording.event(focus));
-    story_events
-        .extend(event.map(|event| event.cause).filter(|cause| *cause != EventId::BEGINNING));
-    story_events.sort();
-    story_events.dedup();
-    story_events
 }

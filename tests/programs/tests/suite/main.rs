@@ -47,6 +47,7 @@ mod separate;
 mod sites;
 mod snapshots;
 mod startup;
+mod triage;
 mod verify;
 mod workloads;
 
@@ -92,6 +93,7 @@ const MODULES: &[&[Test]] = &[
     snapshots::TESTS,
     startup::TESTS,
     verify::TESTS,
+    triage::TESTS,
     workloads::TESTS,
 ];
 

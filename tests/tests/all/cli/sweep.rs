@@ -42,7 +42,7 @@ fn identical_failures_form_one_group_with_repro_and_trace() {
     let stem = panic_group_stem(&dir);
     assert!(stem.starts_with("office.panics+panic.panicked+the-third-write-was-"), "{stem}");
     let (plan, trace) = (format!("{stem}.json"), format!("{stem}.trace"));
-    let names = [".lock", "coverage.json", "junit.xml", &plan, &trace, "summary.json"];
+    let names = [".lock", "coverage.json", "failures", "junit.xml", &plan, &trace, "summary.json"];
     assert_eq!(dir.file_names(), names);
     let output = run_squall(&format!("run {}", dir.path().join(plan).display()));
     assert_eq!(output.exit, 1, "{}", output.err);
@@ -105,6 +105,7 @@ fn sweep_output_is_independent_of_job_count() {
     }
     assert_eq!(one.file_names(), three.file_names());
     for name in one.file_names().iter().filter(|name| !name.ends_with(".trace")) {
+        let name = if name == "failures" { "failures/index.json" } else { name };
         let [one, three] = [&one, &three].map(|dir| fs::read(dir.path().join(name)));
         assert_eq!(one.expect("path exists"), three.expect("path exists"), "{name}");
     }
@@ -199,6 +200,8 @@ fn merged_shards_equal_unsharded_sweep() {
     actual["shards"] = Value::Null;
     assert_eq!(expected, actual);
     assert_eq!(unsharded.file_names(), merged.file_names());
+    let index = "failures/index.json";
+    assert_eq!(read_json(&unsharded, index), read_json(&merged, index));
 
     let output = merge(&paths[..2].join(" "));
     assert_eq!((output.exit, output.err.as_str()), (1, "squall: shard 3/3 is missing\n"));
@@ -313,6 +316,7 @@ fn strategy_results_are_independent_of_job_count() {
             assert_eq!(output.exit, 0, "{strategy}: {}{}", output.out, output.err);
         }
         for name in one.file_names().iter().filter(|name| !name.ends_with(".trace")) {
+            let name = if name == "failures" { "failures/index.json" } else { name };
             let [one, three] = [&one, &three].map(|dir| fs::read(dir.path().join(name)));
             assert_eq!(one.expect("path exists"), three.expect("path exists"), "{name}");
         }

@@ -9,11 +9,13 @@ use crate::host::paths::HostPaths;
 use crate::ops::explanation::explain_with_progress;
 use crate::ops::inputs::is_file_path;
 use crate::ops::limits::{SearchLimits, search_exit_status};
-use crate::ops::recording::{LoadedRun, find_sibling_repro, load_run, record_run};
+use crate::ops::recording::{
+    LoadedRun, find_sibling_repro, is_sweep_argument, load_run, prepare_for_people, record_run,
+};
 use crate::ops::repro_file::{planner_from_origin, run_file_stem};
 use crate::ops::shrinking::shrink_for_analysis;
 use crate::ops::what_if;
-use crate::options::{LogArgs, SearchArgs, SourceArgs, heading};
+use crate::options::{LogArgs, SearchArgs, SourceArgs, describe_source, heading};
 use crate::output::formatting::{shell_quote, shell_quote_path};
 use crate::output::shrink_summary::format_shrink_summary;
 use squall_explore::explain::Scope;
@@ -48,13 +50,6 @@ const AFTER: &str = "\
 Given the output directory of a sweep, writes a report for each failure group and an index page that
 links them. --for limits the time for all of them together.";
 
-fn describe_source(argument: clap::Arg) -> clap::Arg {
-    argument.value_name("TRACE|REPRO|NAME|FILE|DIR").help(
-        "A trace file, a repro file, a scenario name or file together with --seed, or the output \
-         directory of a sweep",
-    )
-}
-
 /// Writes the HTML report of a run, or the reports of a sweep.
 pub(crate) fn write_report(
     catalogue: &Catalogue,
@@ -64,7 +59,7 @@ pub(crate) fn write_report(
     let timeout = options.source.limit.parse_handler_timeout()?;
     let limits = SearchLimits::from_args(&options.search, timeout, console)?;
     let name = &options.source.source;
-    if sweep::is_sweep_argument(catalogue, &options.source) {
+    if is_sweep_argument(catalogue, &options.source) {
         return sweep::write_sweep_reports(catalogue, options, limits, console);
     }
     let run = load_run(catalogue, &options.source, console)?;
@@ -121,11 +116,15 @@ fn render_report(
             let input = (subject, &recording.header.plan, planner.as_ref());
             let (explanation, _) =
                 explain_with_progress(input, Scope::Curve, name, console, limits)?;
-            findings = Some(what_if::explanation_to_findings(subject, &explanation));
+            findings = Some(what_if::explanation_to_findings(
+                subject,
+                &recording.header.plan,
+                &explanation,
+            ));
         }
         is_incomplete = limits.stop_condition(console)();
     }
-    recording.shorten_names();
+    prepare_for_people(&mut recording, name);
     let plan = &mut recording.header.plan;
     let origin = match code {
         Some((_, origin)) => Some(origin),

@@ -5,7 +5,6 @@ use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::host::paths::HostPaths;
-use crate::ops::inputs::is_file_path;
 use crate::ops::limits::{SearchLimits, search_exit_status};
 use crate::ops::recording::load_run;
 use crate::options::SourceArgs;
@@ -15,18 +14,6 @@ use squall_explore::symptom::group_signature;
 use squall_explore::{RunVerdict, files};
 use squall_replay::{GroupReport, render_sweep_index};
 use std::path::{Path, PathBuf};
-
-/// Returns true if the argument names a directory, whether it exists or not.
-pub(super) fn is_sweep_argument(catalogue: &Catalogue, source: &SourceArgs) -> bool {
-    let (name, path) = (source.source.as_str(), Path::new(&source.source));
-    if catalogue.scenario_text(name).is_some() {
-        return false;
-    }
-    let is_directory_name = name == "squall-out"
-        || name.ends_with('/')
-        || (is_file_path(name) && path.extension().is_none());
-    path.is_dir() || (is_directory_name && source.seed.is_none() && !path.exists())
-}
 
 /// Writes the index, and the report of each group next to it.
 pub(super) fn write_sweep_reports(

@@ -3,10 +3,15 @@
 
 use super::SweepSettings;
 use crate::host::console::{Console, create_hang_watchdog};
+use squall_engine::plan::Plan;
+use squall_engine::subject::{PlanError, Subject};
+use squall_engine::trace::Reader;
 use squall_explore::code_coverage::Collector;
 use squall_explore::repro::Repro;
-use squall_explore::sweep::{Finding, OutputDir, SweepEnvironment};
+use squall_explore::sweep::failures::FailureStore;
+use squall_explore::sweep::{Finding, OutputDir, Sweep, SweepEnvironment, Task};
 use squall_explore::watchdog::Watchdog;
+use squall_explore::{Executor, FinishedRun};
 use std::time::Duration;
 
 /// The host environment in which a sweep runs.
@@ -19,6 +24,8 @@ pub(super) struct SweepHost<'a> {
     pub(super) deadline: Option<Duration>,
     pub(super) handler_timeout: Duration,
     pub(super) coverage: Option<&'a Collector>,
+    /// Receives the runs of the search, but not those of the shrinker.
+    pub(super) failures: Option<(&'a FailureStore, &'a Sweep<'a>)>,
 }
 
 impl<'a> SweepHost<'a> {
@@ -31,7 +38,15 @@ impl<'a> SweepHost<'a> {
         let (clock, interrupted) = (console.clock, console.interrupted);
         let deadline = settings.time_limit.map(|time_limit| clock() + time_limit);
         let handler_timeout = settings.handler_timeout;
-        SweepHost { dir, clock, interrupted, deadline, handler_timeout, coverage: None }
+        SweepHost {
+            dir,
+            clock,
+            interrupted,
+            deadline,
+            handler_timeout,
+            coverage: None,
+            failures: None,
+        }
     }
 }
 
@@ -47,6 +62,37 @@ impl SweepEnvironment for SweepHost<'_> {
 
     fn watchdog(&self, thread: usize) -> Watchdog {
         create_hang_watchdog(self.handler_timeout).with_seed_file(self.dir.seed_file_path(thread))
+    }
+
+    fn deadline(&self) -> Option<Duration> {
+        self.deadline
+    }
+
+    fn run(
+        &self,
+        subject: &dyn Subject,
+        plan: Plan,
+        reader: Option<&mut dyn Reader>,
+        watchdog: &mut Watchdog,
+    ) -> Result<FinishedRun, PlanError> {
+        let mut executor = Executor::new(subject, self.clock, watchdog);
+        if self.failures.is_some() && subject.starts_programs() {
+            executor.run(plan, reader)
+        } else {
+            executor.run_without_history(plan, reader)
+        }
+    }
+
+    fn ended(&self, task: Task, run: &FinishedRun) {
+        if let Some((_, sweep)) = self.failures {
+            self.rerun_ended(task, run, &sweep.sets);
+        }
+    }
+
+    fn rerun_ended(&self, task: Task, run: &FinishedRun, sets: &[String]) {
+        if let Some((store, sweep)) = self.failures {
+            self.dir.record_message(store.add(&sweep.lanes, task, run, sets));
+        }
     }
 
     fn code_coverage(&self) -> Option<&Collector> {

@@ -13,6 +13,7 @@ use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::limits::job_count;
 use crate::output::formatting::{format_number, shell_quote_path, to_single_line};
+use squall_explore::sweep::failures::FailureStore;
 use squall_explore::sweep::{
     Finding, Findings, OutputDir, Shard, Summary, SweepStatus, read_output_dir,
 };
@@ -43,6 +44,7 @@ pub(crate) fn merge(
         deadline: None,
         handler_timeout: DEFAULT_TIMEOUT,
         coverage: None,
+        failures: None,
     };
     let mut rechecked = RecheckResults::default();
     for shard_result in &shard_results {
@@ -51,6 +53,7 @@ pub(crate) fn merge(
     let finalizer = Finalizer { catalogue, host: &host, jobs, mode };
     let deadline = super::measuring::deadline(mode, console);
     let finished = finalizer.finalize(&group_findings(&rechecked), console)?;
+    merge_failures(options, &finished.variants).map_err(CliError::Usage)?;
     (merged.groups, merged.unshrunk) = (finished.groups, finished.unshrunk);
     let problems = describe_incomplete_shards(&shard_results, &merged.shards);
     let exit = match problems.is_empty() {
@@ -66,10 +69,7 @@ pub(crate) fn merge(
     let failures = super::shrinking::with_variants(&merged.groups, &finished.variants);
     let divergence = copy_recorded_traces(&failures, &rechecked, &dir)
         .and_then(|others| output::write_results(catalogue, &merged, &others, &host, &paths));
-    let dirs = options.dirs.iter().map(|name| shell_quote_path(name));
-    let dirs = dirs.collect::<Vec<_>>().join(" ");
-    let command =
-        format!("{} merge {dirs} --out {}", console.program, shell_quote_path(&options.out));
+    let command = format_command(options, &console.program);
     let (out, json, obstacles) = (options.out.as_str(), options.json, finished.obstacles);
     let report_options = ReportOptions {
         out,
@@ -93,6 +93,20 @@ pub(crate) fn merge(
     }
     super::measuring::measure_failures(catalogue, &merged, &failures, (&host, deadline), console)?;
     Ok(exit)
+}
+
+fn format_command(options: &MergeArgs, program: &str) -> String {
+    let dirs: Vec<String> = options.dirs.iter().map(|name| shell_quote_path(name)).collect();
+    format!("{program} merge {} --out {}", dirs.join(" "), shell_quote_path(&options.out))
+}
+
+fn merge_failures(
+    options: &MergeArgs,
+    variants: &super::shrinking::Variants,
+) -> Result<(), String> {
+    let store = FailureStore::create(Path::new(&options.out), None)?;
+    options.dirs.iter().try_for_each(|shard| store.add_shard(Path::new(shard)))?;
+    store.save(variants.clone().into_iter().collect())
 }
 
 /// Reads and validates the input directories before any output is written.

@@ -1,7 +1,6 @@
 //! Implements `squall sweep`, which runs many seeds in parallel and groups the failures.
 
 mod args;
-mod baseline;
 mod code_coverage;
 mod crash_points;
 mod exhaustive;
@@ -24,6 +23,7 @@ pub(crate) use merge::merge;
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
+use crate::ops::baseline;
 use crate::ops::inputs::{self, SelectedScenario};
 use crate::ops::limits::job_count;
 use crate::ops::skipping::select_runnable_scenarios;
@@ -37,6 +37,7 @@ use shrinking::{FinalGroups, Finalizer, ShrinkMode};
 use squall_engine::scenario::GridCell;
 use squall_engine::subject::Planner;
 use squall_explore::code_coverage::Collector;
+use squall_explore::sweep::failures::FailureStore;
 use squall_explore::sweep::{
     CrashPointResult, ExhaustiveOptions, Findings, KnownFailures, OutputDir, OutputDirError,
     Progress, RunSpace, Shard, Strategy, StrategyKind, Sweep, SweepError, SweepParams, SweepStatus,
@@ -84,13 +85,8 @@ pub(crate) fn sweep(
     let space = RunSpace { lanes: variants.len(), seeds: settings.seeds.clone(), shard };
     let (jobs, findings) = (settings.jobs, Findings::with_baseline(known.clone()));
     let host = SweepHost::new(&dir, &settings, console);
-    let search = match (search_options, options.strategy) {
-        (Some(search), _) => Search::exhaustive(search, &settings, (&variants, shard), &host)?,
-        (None, SweepStrategy::Random(kind)) => {
-            Search::Planned(build_strategy(kind, &variants, console)?)
-        }
-        (None, SweepStrategy::Exhaustive) => unreachable!("an exhaustive search has a bound"),
-    };
+    let search =
+        Search::new(search_options, options, &settings, (&variants, shard), &host, console)?;
     // The estimate of an exhaustive search does not count against `--for`.
     let host = SweepHost::new(&dir, &settings, console);
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
@@ -99,8 +95,11 @@ pub(crate) fn sweep(
     resume::resume_killed_sweep(catalogue, &leftovers, &mut sweep, &host, console)?;
     let (swept, shards) = (sweep_params(options, &settings), &[sweep.space.shard]);
     let summary_builder = output::SummaryBuilder { swept: &swept, shards, variants: &sweep.lanes };
+    let store = FailureStore::create(Path::new(&options.out), options.baseline.clone());
+    let store = store.map_err(CliError::Usage)?;
+    let storing = SweepHost { failures: Some((&store, &sweep)), ..host };
     let (progress, points, coverage) =
-        run_with_progress(&sweep, search, &host, &summary_builder, &settings, console)?;
+        run_with_progress(&sweep, search, &storing, &summary_builder, &settings, console)?;
 
     let state = if (host.interrupted)() { SweepStatus::Interrupted } else { SweepStatus::Finished };
     let finalizer = Finalizer { catalogue, host: &host, jobs, mode: settings.shrink_mode(shard) };
@@ -108,6 +107,7 @@ pub(crate) fn sweep(
     let mut finished = finalizer.finalize(&progress.findings, console)?;
     let (obstacles, faults) = (take(&mut finished.obstacles), take(&mut finished.faults));
     let variants = take(&mut finished.variants);
+    dir.record_message(store.save(variants.clone().into_iter().collect()));
     let summary = summary_builder.build_summary(&progress, finished, state);
     let failures = shrinking::with_variants(&summary.groups, &variants);
     let paths = output::host_paths(&summary, &options.out, console);
@@ -164,7 +164,24 @@ enum Search<'a> {
     Exhaustive { options: ExhaustiveOptions, estimate: Option<u64> },
 }
 
-impl Search<'_> {
+impl<'a> Search<'a> {
+    fn new(
+        exhaustive: Option<ExhaustiveOptions>,
+        options: &SweepArgs,
+        settings: &SweepSettings,
+        runs: (&[Variant<'a>], Shard),
+        host: &SweepHost<'_>,
+        console: &mut Console<'_>,
+    ) -> Result<Self, CliError> {
+        match (exhaustive, options.strategy) {
+            (Some(search), _) => Search::exhaustive(search, settings, runs, host),
+            (None, SweepStrategy::Random(kind)) => {
+                build_strategy(kind, runs.0, console).map(Search::Planned)
+            }
+            (None, SweepStrategy::Exhaustive) => unreachable!("an exhaustive search has a bound"),
+        }
+    }
+
     fn exhaustive(
         options: ExhaustiveOptions,
         settings: &SweepSettings,
@@ -212,6 +229,9 @@ fn run_with_progress(
     let collector = Collector::default();
     let host = &SweepHost { coverage: Some(&collector), ..*host };
     let save_summary = |progress: &Progress| {
+        if let Some((store, _)) = host.failures {
+            host.dir.record_message(store.save(Default::default()));
+        }
         let found = FinalGroups {
             groups: progress.findings.sorted_by_severity(),
             ..FinalGroups::default()
@@ -254,6 +274,7 @@ fn run_with_progress(
     };
     reporter.finish();
     let (progress, points) = progress?;
+    host.dir.record_error(save_summary(&progress));
     Ok((progress, points, code_coverage::write_files(&collector.take(), host.dir)))
 }
 

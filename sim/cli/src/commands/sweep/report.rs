@@ -380,6 +380,7 @@ fn format_next_commands(
             lines.push(line(name, &format!("{program} {verb} {file}{flags}")));
         }
         let dir = shell_quote_path(options.out);
+        lines.push(line("triage", &format!("{program} replay {dir}{flags}")));
         lines.push(line("report", &format!("{program} report {dir}{flags}")));
     }
     if lines.is_empty() && is_plain_pass(summary) {

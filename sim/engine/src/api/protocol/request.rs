@@ -1,6 +1,7 @@
 //! Client requests and their replies, which a protocol carries in its messages.
 
 use crate::base::ids::NodeId;
+use crate::base::readable::is_for_people;
 use serde::{Deserialize, Serialize};
 use squall_check::{Model, Process};
 use std::fmt::{Debug, Display};
@@ -106,6 +107,7 @@ impl<A: Debug> Debug for ReplyOf<A> {
             ReplyStatus::Failed => f.write_str("failed"),
             ReplyStatus::Unknown => f.write_str("unknown"),
             ReplyStatus::Redirect(Some(node)) => write!(f, "ask {node}"),
+            ReplyStatus::Redirect(None) if is_for_people() => f.write_str("redirect"),
             ReplyStatus::Redirect(None) => f.write_str("ask somebody else"),
         }
     }
@@ -119,6 +121,7 @@ impl<A: Display> Display for ReplyOf<A> {
             ReplyStatus::Failed => f.write_str("failed"),
             ReplyStatus::Unknown => f.write_str("unknown"),
             ReplyStatus::Redirect(Some(node)) => write!(f, "ask {node}"),
+            ReplyStatus::Redirect(None) if is_for_people() => f.write_str("redirect"),
             ReplyStatus::Redirect(None) => f.write_str("ask somebody else"),
         }
     }

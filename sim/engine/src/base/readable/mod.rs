@@ -120,6 +120,7 @@ impl Drop for Scope {
 
 /// Runs `format`, in which all values are readable. Its result must not affect the run.
 pub(crate) fn with_names<T>(names: &Rc<dyn Names>, format: impl FnOnce() -> T) -> T {
+    squall_check::markup::IS_FOR_PEOPLE.get_or_init(|| is_for_people);
     let _scope = Scope::enter(Mode::Readable, Some(names));
     format()
 }

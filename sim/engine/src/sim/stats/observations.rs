@@ -4,6 +4,7 @@
 use super::{MeasureStats, Stats, Tally};
 use crate::base::ids::Time;
 use crate::base::measure::Distribution;
+use crate::base::sorted::VecSet;
 use crate::base::units::Span;
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +24,13 @@ pub struct Observations {
     /// Empty unless an assertion failed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<ObservedFailure>,
+    /// The templates of the lines that were printed.
+    pub templates: VecSet<String>,
+    /// Whether `templates` has reached its limit.
+    pub has_more_templates: bool,
+    /// A route, the kind of a fault that began after one of its requests, and whether that request
+    /// was still open.
+    pub routes_before_faults: VecSet<(String, String, bool)>,
 }
 
 /// A host name that a node looked up, and that does not exist.

@@ -1,5 +1,6 @@
 //! Formats a failure excerpt as aligned lines of text.
 
+use super::folding::is_output_note;
 use super::format_event_location;
 use super::index::{EventIndex, input_kind, note_feature, notes};
 use super::record::PROGRAM_OUTPUT;
@@ -107,16 +108,23 @@ fn build_line(index: &EventIndex<'_>, id: EventId) -> StoryLine {
     let count = if event.role_change.is_some() { DETAILS_MAX / 2 } else { DETAILS_MAX };
     consequences.extend(changes.take(count).map(format_change));
     consequences.extend(format_repetitions(index, id));
+    let requests = index.folding.describe_requests(id);
     let mut text: Vec<&str> =
         event.text.split(" · ").chain(event.notes.iter().map(String::as_str)).collect();
     text.dedup();
+    let mut location = event.location.clone();
+    if let (Some(requests), [first, ..]) = (&requests, index.folding.requests(id)) {
+        let ends = [Some(first.client), first.server].into_iter().flatten();
+        let names: Vec<&str> = ends.filter_map(|id| Some(index.names.get(&id)?.as_str())).collect();
+        (text[0], location) = (requests, names.join(" -> "));
+    }
     if event.logs.iter().any(|record| record.target == PROGRAM_OUTPUT) {
-        text.retain(|part| !part.starts_with("prints "));
+        text.retain(|part| !is_output_note(part));
     }
     StoryLine {
         id,
         at: event.at,
-        location: event.location.clone(),
+        location,
         text: text.join(" · "),
         is_witness: index.violation.witnesses.contains(&id),
         consequences,
@@ -199,9 +207,14 @@ fn format_operation(call: &OperationRecord, event: EventId) -> Option<String> {
 
 /// Describes the repetitions that a timer, a loss or a note stands for.
 fn format_repetitions(index: &EventIndex<'_>, id: EventId) -> Option<String> {
+    if !index.folding.requests(id).is_empty() {
+        return None;
+    }
     let event = index.get(id);
     let mut messages = index.messages.range(..id).flat_map(|(_, messages)| messages);
-    if let Some(first) = messages.find(|it| it.event == id).and_then(|it| it.repeats) {
+    if let Some(first) = messages.find(|it| it.event == id).and_then(|it| it.repeats)
+        && let Some(first) = index.message_row(first)
+    {
         return Some(format!("repeats {first}"));
     }
     let noted =

@@ -1,5 +1,6 @@
 //! Queries on the buffered events of a run: causes, consequences, repetitions and rarity.
 
+use super::folding::{Fold, Folding};
 use super::messages::{OperationMessages, attribute_messages};
 use super::record::{BufferedEvent, is_deferred_effect};
 use super::stack_trace::{StackTrace, find_stack_traces};
@@ -38,6 +39,8 @@ pub(super) enum Feature<'a> {
 /// The buffered events of a failing run, indexed for selection.
 pub(super) struct EventIndex<'a> {
     pub(super) events: &'a BTreeMap<EventId, BufferedEvent>,
+    /// Empty unless the nodes are real programs.
+    pub(super) folding: &'a Folding,
     pub(super) names: &'a VecMap<NodeId, String>,
     pub(super) violation: &'a Violation,
     pub(super) history: &'a [OperationRecord],
@@ -56,6 +59,7 @@ pub(super) struct EventIndex<'a> {
 impl<'a> EventIndex<'a> {
     pub(super) fn new(
         events: &'a BTreeMap<EventId, BufferedEvent>,
+        folding: &'a Folding,
         names: &'a VecMap<NodeId, String>,
         violation: &'a Violation,
         outcome: &Outcome,
@@ -66,6 +70,7 @@ impl<'a> EventIndex<'a> {
             if has_programs { attribute_messages(events, history) } else { BTreeMap::new() };
         let mut index = EventIndex {
             events,
+            folding,
             names,
             violation,
             history,
@@ -91,6 +96,21 @@ impl<'a> EventIndex<'a> {
 
     pub(super) fn get(&self, id: EventId) -> &'a BufferedEvent {
         &self.events[&id]
+    }
+
+    /// Returns the event whose row shows `id`, or `None` if `id` is not worth a row.
+    pub(super) fn row_of(&self, id: EventId) -> Option<EventId> {
+        let event = self.get(id);
+        if event.changes_state() || !event.logs.is_empty() || notes(event).next().is_some() {
+            return Some(id);
+        }
+        self.message_row(id)
+    }
+
+    /// Like [`EventIndex::row_of`], but ignores what the event's message has led to.
+    pub(super) fn message_row(&self, id: EventId) -> Option<EventId> {
+        let row = if let Fold::Into(row) = self.folding.fold(id) { row } else { id };
+        (self.folding.fold(row) != Fold::Noise).then_some(row)
     }
 
     /// Returns all events except deferred effects.

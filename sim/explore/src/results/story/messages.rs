@@ -5,15 +5,13 @@
 //! connection, so it is recognised by its sender and its text. Any other late message, such as a
 //! slow response, belongs to the operation that last reached its sender, if that is still pending.
 
+use super::folding::{HANDOVER, RETRANSMITS};
 use super::record::BufferedEvent;
 use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::trace::OperationRecord;
-use squall_engine::units::Span;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A program that wakes up this soon after an input is still working on that input.
-const HANDOVER: Span = Span::millis(10);
 /// How many events before a retry are searched for the set-up of its connection.
 const HANDSHAKE_EVENTS_MAX: usize = 24;
 /// The starts of the texts of segments without a payload.
@@ -81,6 +79,7 @@ pub(super) fn content(event: &BufferedEvent) -> Option<Content<'_>> {
         _ => return None,
     };
     let text = event.text.get(prefix..)?.split(" · ").next()?;
+    let text = text.strip_prefix(RETRANSMITS).unwrap_or(text);
     (!from.is_client() && !to.is_client() && text != "acknowledges").then_some((from, text))
 }
 
@@ -145,7 +144,11 @@ impl<'a> Attribution<'a> {
             self.senders.insert((owner, content.0));
             let first = self.sent.entry(content).or_default().entry(owner).or_default();
             if matches!(event.kind, EventKind::Deliver { .. }) {
-                repeats = *first;
+                // The copies of a broadcast are sent at the same time, and so have equal kinds.
+                let is_retry = |first: &EventId| self.events[first].kind != event.kind;
+                if !event.text.starts_with(RETRANSMITS) {
+                    repeats = first.filter(is_retry);
+                }
                 first.get_or_insert(id);
             }
         }

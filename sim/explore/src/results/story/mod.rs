@@ -5,6 +5,7 @@
 //! the violation and its witnesses are buffered, regardless of the length of the run.
 
 mod focus;
+mod folding;
 mod format;
 mod index;
 mod messages;
@@ -17,6 +18,8 @@ mod stack_trace;
 mod stuck;
 mod surplus;
 
+#[doc(hidden)]
+pub use folding::{Fold, Folding, RETRANSMITS, RequestRecord, is_output_note, program_notes};
 pub use format::{FirstEvents, Story, WIDTH};
 pub use programs::describe_program_event;
 pub use record::StoryBuilder;

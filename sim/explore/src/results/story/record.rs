@@ -1,5 +1,6 @@
 //! Buffers the events of a run from which a failure excerpt is selected.
 
+use super::folding::{Folding, RequestRecord};
 use super::format::Story;
 use super::format_event_location;
 use super::index::EventIndex;
@@ -43,6 +44,7 @@ pub struct StoryBuilder {
     names: VecMap<NodeId, String>,
     /// Whether the view of a real program has been seen.
     has_programs: bool,
+    folding: Folding,
 }
 
 /// An event with its consequences. Those of a deferred effect are stored with the event that ran
@@ -102,6 +104,7 @@ impl StoryBuilder {
             roles: VecMap::new(),
             names: VecMap::new(),
             has_programs: false,
+            folding: Folding::default(),
         }
     }
 
@@ -140,7 +143,7 @@ impl StoryBuilder {
     }
 
     fn index<'a>(&'a self, outcome: &'a Outcome, history: &'a [OperationRecord]) -> EventIndex<'a> {
-        EventIndex::new(&self.events, &self.names, &self.violation, outcome, history)
+        EventIndex::new(&self.events, &self.folding, &self.names, &self.violation, outcome, history)
     }
 
     fn is_in_window(&self, event: EventId) -> bool {
@@ -205,6 +208,11 @@ impl Reader for StoryBuilder {
         }
         self.has_programs |= self.views.values().next().is_some_and(is_program);
         let has_programs = self.has_programs;
+        let mut logs = state.logs(event.id);
+        if has_programs {
+            self.folding.add(event, &logs);
+        }
+        logs.retain(|record| record.target != RequestRecord::TARGET);
         let buffered = BufferedEvent {
             at: event.at,
             kind: event.kind,
@@ -216,8 +224,10 @@ impl Reader for StoryBuilder {
             role_change: None,
             changes: Vec::new(),
             sends_delayed_message: event.sends_delayed_message(),
-            logs: state.logs(event.id),
-            is_idle: matches!(event.text.as_deref(), Some("Wake" | "acknowledges")) && has_programs,
+            logs,
+            is_idle: matches!(event.text.as_deref(), Some("Wake" | "acknowledges"))
+                && has_programs
+                && self.folding.requests(event.id).is_empty(),
             has_programs,
         };
         let is_routine = || is_routine_effect(event.text.as_deref().unwrap_or_default());

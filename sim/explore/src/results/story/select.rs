@@ -4,6 +4,7 @@
 //! know no protocol: they rely on witnesses, causes, views, notes, and how rare an event is.
 
 use super::focus::{find_focus, find_mentions};
+use super::folding::{Fold, RETRANSMITS};
 use super::format::{format_remarks, format_stack_traces, has_own_output, summarize_aftermath};
 use super::index::{EventIndex, Feature, input_kind, notes, pattern, tokens};
 use super::messages::{OperationMessage, content};
@@ -12,6 +13,7 @@ use super::requests::Requests;
 use super::roles::NodeRole;
 use super::stuck::find_outage;
 use super::surplus::find_surplus_requests;
+use crate::results::log_line::normalize;
 use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::logs::{Level, LogRecord};
@@ -57,6 +59,11 @@ pub struct Selection {
     pub stack_traces: BTreeMap<EventId, Vec<String>>,
     /// The selected events that only fill the excerpt.
     pub(crate) filler: BTreeSet<EventId>,
+    /// The requests of real programs that end at selected events.
+    pub(crate) requests: VecMap<EventId, String>,
+    /// The few selected events that outline the failure on one screen.
+    #[doc(hidden)]
+    pub outline: Vec<EventId>,
 }
 
 /// The importance of a proposed event. Earlier variants are selected first.
@@ -126,7 +133,8 @@ impl<'a, 'b> Selector<'a, 'b> {
         let evidence = self.evidence.clone();
         let handlers = evidence.iter().chain(required).map(|id| self.index.handler(*id));
         self.propose(Rank::Required, handlers.collect::<Vec<_>>());
-        self.propose(Rank::Required, evidence);
+        // Evidence keeps its own row, even if it is a packet that would be folded.
+        self.proposals.extend(evidence.into_iter().map(|id| (Rank::Required, 0, id)));
         if self.last.0 <= SHORT_RUN_EVENTS {
             let events = self.index.events.iter().filter(|(_, event)| !event.is_idle);
             self.propose(Rank::Required, events.map(|(id, _)| *id));
@@ -137,6 +145,7 @@ impl<'a, 'b> Selector<'a, 'b> {
         self.propose_declared_operations();
         self.propose_operation_messages();
         self.propose_requests();
+        self.propose_failed_requests();
         self.propose_stack_traces();
         self.propose_failed_attempts();
         self.propose_causes();
@@ -154,20 +163,67 @@ impl<'a, 'b> Selector<'a, 'b> {
         }
         let traces = events.iter().map(|id| (*id, format_stack_traces(self.index, *id)));
         let stack_traces = traces.filter(|(_, lines)| !lines.is_empty()).collect();
-        Selection { events, focus: self.focus, aftermath, remarks, stack_traces, filler }
+        let requests = |id: &EventId| Some((*id, self.index.folding.describe_requests(*id)?));
+        let requests = events.iter().filter_map(requests).collect();
+        let outline = events.iter().copied().filter(|id| self.is_in_outline(*id)).collect();
+        Selection {
+            events,
+            focus: self.focus,
+            aftermath,
+            remarks,
+            stack_traces,
+            filler,
+            requests,
+            outline,
+        }
+    }
+
+    /// Returns whether all requests that end at `id` stay on their node, if there are any.
+    fn has_only_loopback(&self, id: EventId) -> Option<bool> {
+        self.index.folding.requests(id).iter().map(|it| it.server == Some(it.client)).min()
+    }
+
+    fn is_in_outline(&self, id: EventId) -> bool {
+        let event = self.index.get(id);
+        let has_rank = |least| self.proposals.iter().any(|it| it.2 == id && it.0 <= least);
+        match event.kind {
+            _ if id == self.focus => true,
+            // A node's requests to itself are details of those that it serves.
+            _ if self.has_only_loopback(id) == Some(true)
+                && event.logs.is_empty()
+                && self.proposals.iter().any(|it| self.has_only_loopback(it.2) == Some(false)) =>
+            {
+                false
+            }
+            // The row of an operation's result stands for its invocation and its request.
+            EventKind::Invoke => {
+                let end = self.index.operation(id).and_then(|call| call.completed);
+                let is_shown =
+                    |end| self.proposals.iter().any(|it| it.2 == end && it.0 == Rank::Required);
+                !end.is_some_and(is_shown) && has_rank(Rank::Essential)
+            }
+            EventKind::Deliver { from, .. } if from.is_client() && event.logs.is_empty() => false,
+            EventKind::End { .. } | EventKind::Start { restarts: 1.. } => has_rank(Rank::Telling),
+            _ if event.role_change.is_some() => has_rank(Rank::Telling),
+            _ => has_rank(Rank::Essential),
+        }
     }
 
     /// Proposes events, best first. Rules of one rank take turns, so that none crowds out the rest.
     fn propose(&mut self, rank: Rank, events: impl IntoIterator<Item = EventId>) {
         let (index, last) = (self.index, self.last);
         let known = events.into_iter().filter(|id| *id <= last && index.events.contains_key(id));
-        self.proposals.extend(known.enumerate().map(|(turn, id)| (rank, turn, id)));
+        let rows = known.filter_map(|id| index.row_of(id));
+        self.proposals.extend(rows.enumerate().map(|(turn, id)| (rank, turn, id)));
     }
 
     /// Proposes the first `count` events with `rank`, and up to `count` more with `lower`.
     fn propose_split(&mut self, rank: Rank, lower: Rank, count: usize, events: &[EventId]) {
-        self.propose(rank, events.iter().copied().take(count));
-        self.propose(lower, events.iter().copied().skip(count).take(count.max(4)));
+        let index = self.index;
+        let is_folded = |id: &EventId| index.events.contains_key(id) && index.row_of(*id).is_none();
+        let events = events.iter().copied().filter(|id| !is_folded(id));
+        self.propose(rank, events.clone().take(count));
+        self.propose(lower, events.skip(count).take(count.max(4)));
     }
 
     fn take_best(&mut self) -> Vec<EventId> {
@@ -179,7 +235,8 @@ impl<'a, 'b> Selector<'a, 'b> {
             let limit = rank.length_limit(self.is_detailed);
             let limit = if *rank <= Rank::Telling { limit.max(least) } else { limit };
             let event = self.index.get(*id);
-            if event.is_idle {
+            let is_detail = self.index.folding.fold(*id) == Fold::Detail && event.logs.is_empty();
+            if event.is_idle || is_detail && *rank >= Rank::Context {
                 continue;
             }
             // One line stands for all repetitions of a timer or loss that changes nothing.
@@ -318,8 +375,11 @@ impl<'a, 'b> Selector<'a, 'b> {
         let Some((offending, witnesses)) = calls.split_first() else { return };
         let has_repeat = |call: &&OperationRecord| {
             let mut messages = index.messages.get(&call.invoked).into_iter().flatten();
+            let rows = index.folding.requests_of(call.invoked);
+            let results = rows.flat_map(|id| index.folding.requests(id)).map(|it| it.has_succeeded);
             call.invoked != offending.invoked
-                && messages.any(|it| it.repeats.is_some() && it.event <= self.focus)
+                && messages.any(|it| is_retry(index, it) && it.event <= self.focus)
+                && results.min() != Some(true)
         };
         // A repeated request can explain a wrong result, but not a missing one.
         let repeated = index.history.iter().rev().filter(|_| !index.is_late).filter(has_repeat);
@@ -327,8 +387,21 @@ impl<'a, 'b> Selector<'a, 'b> {
         let mut shown = vec![(*offending, if index.is_late { few } else { all })];
         shown.extend(repeated.take(2).map(|call| (call, all)));
         shown.extend(witnesses.iter().take(2).map(|call| (*call, few)));
+        // A witness that is still pending has had no effect yet, unlike its client's previous call.
+        let is_pending = |call: &&&OperationRecord| call.completed.is_none_or(|at| self.focus < at);
+        if let Some(pending) = witnesses.iter().find(is_pending).filter(|_| !index.is_late) {
+            let earlier = index.history.iter().filter(|call| call.invoked < pending.invoked);
+            shown
+                .extend(earlier.rev().find(|it| it.process == pending.process).map(|it| (it, few)));
+        }
         for (call, limit) in shown {
-            let Some(messages) = index.messages.get(&call.invoked) else { continue };
+            let requests: Vec<EventId> = index.folding.requests_of(call.invoked).collect();
+            let messages = index.messages.get(&call.invoked).map_or(&[][..], Vec::as_slice);
+            if requests.is_empty() && messages.is_empty() {
+                continue;
+            }
+            let is_during = |id: &EventId| call.completed.is_none_or(|end| *id <= end);
+            self.propose(Rank::Required, requests.into_iter().filter(is_during).rev().take(limit));
             self.propose(Rank::Required, call.completed.into_iter().chain([call.invoked]));
             self.propose(Rank::Required, choose_messages(index, messages, limit));
         }
@@ -345,6 +418,31 @@ impl<'a, 'b> Selector<'a, 'b> {
         let shares = [(Rank::Required, Rank::Telling, 8), (Rank::Telling, Rank::Filler, 2)];
         for (events, (rank, lower, count)) in requests.quoted_exchanges().iter().zip(shares) {
             self.propose_split(rank, lower, count, events);
+        }
+    }
+
+    /// Without an operation to follow, proposes the latest failed request of each kind since the
+    /// first fault, and its other attempts if there are few.
+    fn propose_failed_requests(&mut self) {
+        let (index, focus) = (self.index, self.focus);
+        if index.operation(focus).is_some() {
+            return;
+        }
+        let faults = self.before_focus(|event| matches!(event.kind, EventKind::Begin { .. }));
+        let Some(start) = faults.last() else { return };
+        let all =
+            || index.folding.all_requests().rev().filter(|it| (*start..=focus).contains(&it.0));
+        let mut kinds = VecSet::new();
+        let failed =
+            all().filter(|(_, it)| !it.has_succeeded && kinds.insert(normalize(&it.request)));
+        for (id, failed) in failed.take(RARE / 2) {
+            let equal = all()
+                .filter(|(_, it)| (it.client, &it.request) == (failed.client, &failed.request));
+            let attempts: Vec<EventId> = equal.map(|(id, _)| id).collect();
+            self.propose(
+                Rank::Essential,
+                if attempts.len() <= RARE / 2 { attempts } else { vec![id] },
+            );
         }
     }
 
@@ -376,7 +474,8 @@ impl<'a, 'b> Selector<'a, 'b> {
     }
 
     fn propose_causes(&mut self) {
-        let causes = self.index.causes(self.focus);
+        let mut causes = self.index.causes(self.focus);
+        causes.retain(|id| !self.index.get(*id).text.starts_with(RETRANSMITS));
         self.propose_split(Rank::Essential, Rank::Context, 2, &causes);
         for witness in self.evidence.clone().into_iter().skip(1) {
             self.propose_split(Rank::Useful, Rank::Filler, 1, &self.index.causes(witness));
@@ -550,6 +649,14 @@ impl<'a, 'b> Selector<'a, 'b> {
     }
 }
 
+/// Returns true if a message repeats an earlier one that is not known to have succeeded.
+fn is_retry(index: &EventIndex<'_>, message: &OperationMessage) -> bool {
+    message.repeats.is_some_and(|first| {
+        matches!(index.folding.fold(first), Fold::Shown | Fold::Detail)
+            && index.folding.requests(first).is_empty()
+    })
+}
+
 /// Chooses up to `limit` messages of an operation. Prefers those that arrived twice, and then those
 /// with a payload, latest first. One lost message stands for its retransmissions.
 fn choose_messages(
@@ -561,7 +668,12 @@ fn choose_messages(
     let mut chosen = messages.to_vec();
     chosen.retain(|message| {
         let event = index.get(message.event);
-        !matches!(event.kind, EventKind::Lost { .. }) || losses.insert(content(event))
+        if matches!(event.kind, EventKind::Lost { .. }) {
+            return losses.insert(content(event));
+        }
+        // The origins of requests are known, and need no estimate unless they are retries.
+        let is_plain = |row| index.folding.requests(row).is_empty();
+        index.message_row(message.event).is_some_and(is_plain) || is_retry(index, message)
     });
     let originals: BTreeSet<EventId> = messages.iter().filter_map(|it| it.repeats).collect();
     chosen.sort_by_key(|message| {

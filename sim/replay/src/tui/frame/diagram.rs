@@ -13,7 +13,7 @@ use ratatui::layout::Rect;
 use squall_check::markup::format_count;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::EventId;
-use squall_explore::text::truncate_middle;
+use squall_explore::text::{truncate_end, truncate_middle};
 
 enum DiagramLine {
     Event(EventId),
@@ -24,12 +24,11 @@ enum DiagramLine {
 }
 
 pub(crate) fn draw_diagram(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, area: Rect) {
-    let RenderContext { recording, view } = scene;
+    let RenderContext { recording, view, .. } = scene;
     let columns = ColumnLayout::new(scene, area);
-    let is_partitioned = recording.is_partitioned(view.cursor);
     let top = first_body_row(scene, area);
     lanes::draw_lane_header(canvas, &columns, area);
-    if is_partitioned {
+    if top > area.y + 1 {
         lanes::draw_partition_sides(canvas, scene, &columns, area.y + 1);
     }
     let lines = visible_lines(recording, view, usize::from(area.bottom().saturating_sub(top)));
@@ -62,7 +61,8 @@ pub(crate) fn draw_diagram(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, a
 
 /// Returns the screen row of the first line below the diagram's header.
 fn first_body_row(scene: &RenderContext<'_>, area: Rect) -> u16 {
-    area.y + 1 + u16::from(scene.recording.is_partitioned(scene.view.cursor))
+    let is_partitioned = scene.recording.is_partitioned(scene.view.cursor);
+    area.y + 1 + u16::from(is_partitioned && !ColumnLayout::new(scene, area).has_names)
 }
 
 /// Returns the event displayed on screen row `y`, if any.
@@ -70,6 +70,9 @@ pub(crate) fn event_at_row(scene: &RenderContext<'_>, area: Rect, y: u16) -> Opt
     let top = first_body_row(scene, area);
     let height = usize::from(area.bottom().saturating_sub(top));
     let index = usize::from(y.checked_sub(top)?);
+    if index >= height {
+        return None;
+    }
     match visible_lines(scene.recording, scene.view, height).get(index)? {
         DiagramLine::Event(id) => Some(*id),
         DiagramLine::Hidden(..) | DiagramLine::TimeGap(_) => None,
@@ -138,8 +141,8 @@ fn push_gap_lines(
         lines.extend(rows.map(|_| DiagramLine::TimeGap(event)));
     }
     let hidden = event.0.saturating_sub(before.0 + 1);
-    // Story mode hides nearly all events, so placeholders would fill the screen.
-    if hidden > 0 && view.is_filtered() && !view.story {
+    // Story mode and folding hide nearly all events, so placeholders would fill the screen.
+    if hidden > 0 && view.is_filtered() && !view.story && !recording.has_programs() {
         lines.push(DiagramLine::Hidden(hidden, event));
     }
 }
@@ -164,26 +167,64 @@ fn draw_event_row(
     let front = format!("{mark}{id:>numbers$} {at:>times$}");
     canvas.draw_text(0, y, &front, tone);
     draw_lane_lines(canvas, recording, columns, y, event.id, None);
-    draw_event_glyphs(canvas, recording, columns, y, event);
-    let violated = recording.focus() == Some(event.id);
-    let witness = recording.violation().filter(|found| found.witnesses.contains(&event.id));
+    if columns.has_names {
+        let names = recording.locate_row(lanes::event_ends(scene, event), "→");
+        let names = truncate_end(&names, usize::from(columns.text - columns.lanes));
+        canvas.draw_text(columns.lanes - 1, y, &names, TextStyle::Plain);
+    } else {
+        draw_event_glyphs(canvas, scene, columns, y, event);
+    }
+    let is_evidence = recording.is_evidence(event.id);
     let (text, role_change) = describe_event(scene, event);
     let width = usize::from(columns.right.saturating_sub(columns.text + 1));
-    let max_width = width.saturating_sub(if violated || witness.is_some() { 2 } else { 0 });
-    let role_change = role_change.map(|role| format!("  → {role}")).unwrap_or_default();
-    let text = shorten_description(&text, max_width.saturating_sub(role_change.chars().count()))
-        + &role_change;
-    let text = truncate_middle(&text, max_width);
+    let text =
+        fit_row(recording, &text, role_change, width.saturating_sub(2 * usize::from(is_evidence)));
     let tone = match (cone, event.kind) {
         (CausalOrder::Here, _) => TextStyle::Cursor,
         (_, kind) if is_fault(kind) => TextStyle::Fault,
+        _ if recording.has_novel_line(event.id) => TextStyle::Changed,
         _ => tone,
     };
     canvas.draw_text(columns.text, y, &text, tone);
-    if violated || witness.is_some() {
+    if is_evidence {
         let x = columns.text + text.chars().count() as u16 + 1;
         canvas.draw_glyph(x, y, '‼', TextStyle::Violation);
     }
+}
+
+/// Shortens the text of a row and the node's new role to `width`.
+pub(super) fn fit_row(
+    recording: &Recording,
+    text: &str,
+    role: Option<&str>,
+    width: usize,
+) -> String {
+    // In the row of a program, an arrow leads to a response.
+    let becomes = if recording.has_programs() { " · now" } else { "  →" };
+    let role = role.map(|role| format!("{becomes} {role}")).unwrap_or_default();
+    let room = width.saturating_sub(role.chars().count());
+    if !recording.has_programs() {
+        return truncate_middle(&(shorten_description(text, room) + &role), width);
+    }
+    let Some((input, notes)) = text.split_once(" · ").filter(|_| role.is_empty()) else {
+        return shorten_request(text, room) + &role;
+    };
+    let input =
+        shorten_request(input, room.saturating_sub(notes.chars().count() + 3).max(room / 2));
+    truncate_end(&format!("{input} · {notes}"), room)
+}
+
+/// Shortens a request so that the duration and the status of its response remain.
+fn shorten_request(text: &str, width: usize) -> String {
+    let Some((request, response)) = text.split_once(" → ") else {
+        return truncate_end(text, width);
+    };
+    let status = response
+        .find(['{', '['])
+        .map_or(response.len(), |body| body.max("200 OK ".len()))
+        .min(width / 2);
+    let request = truncate_end(request, width.saturating_sub(status + 3));
+    truncate_end(&format!("{request} → {response}"), width)
 }
 
 /// Shortens an event description to `max_width`, truncating the details before the outcome.
@@ -195,7 +236,7 @@ fn shorten_description(text: &str, max_width: usize) -> String {
     truncate_middle(&format!("{} · {outcome}", truncate_middle(details, left)), max_width)
 }
 
-fn is_fault(kind: EventKind) -> bool {
+pub(super) fn is_fault(kind: EventKind) -> bool {
     matches!(
         kind,
         EventKind::Begin { .. }
@@ -211,32 +252,26 @@ fn is_fault(kind: EventKind) -> bool {
 /// Returns the story step's description in story mode. Otherwise returns the event's description
 /// and the node's new role, if the role changed.
 fn describe_event<'a>(scene: &RenderContext<'a>, event: &Event) -> (String, Option<&'a str>) {
+    let role = scene.recording.new_role(event);
+    if scene.recording.has_programs() && !scene.panes.is_unfolded {
+        return (scene.recording.describe_row(event), role);
+    }
     let findings = scene.view.findings.as_ref().filter(|_| scene.view.story);
     if let Some(step) = findings.and_then(|findings| findings.find_step(event.id)) {
         return (step.sentence.clone(), None);
     }
     let logs = super::logs::summarize_logs(scene.recording, event.id);
-    (scene.recording.describe_event(event) + &logs, role_after_change(scene.recording, event))
-}
-
-/// Returns the node's new role if `event` changed it.
-fn role_after_change<'a>(recording: &'a Recording, event: &Event) -> Option<&'a str> {
-    let node = event.place.filter(|participant| !participant.is_client())?.index();
-    let before = EventId(event.id.0 - 1);
-    let changed = recording.find_change(node, None, before, true) == Some(event.id);
-    let role = recording.role(node, event.id);
-    let is_transition = changed && !role.is_empty() && !recording.role(node, before).is_empty();
-    is_transition.then_some(role)
+    (scene.recording.describe_event(event) + &logs, role)
 }
 
 fn draw_event_glyphs(
     canvas: &mut Canvas<'_>,
-    recording: &Recording,
+    scene: &RenderContext<'_>,
     columns: &ColumnLayout,
     y: u16,
     event: &Event,
 ) {
-    let [from, to] = event_endpoints(recording, event);
+    let [from, to] = event_endpoints(scene, event);
     let lane = |end: usize| columns.groups.lane_of(end);
     let Some(to) = to.map(lane) else { return draw_global_event(canvas, columns, y) };
     let glyph = match event.kind {

@@ -17,7 +17,7 @@ pub(crate) fn render_history_panel(
     width: usize,
     height: usize,
 ) -> Vec<Row> {
-    let RenderContext { recording, view } = scene;
+    let RenderContext { recording, view, .. } = scene;
     let message = recording.violation().map(|violation| wrap_words(&violation.sentence, width));
     let message: Vec<String> = message.unwrap_or_default().into_iter().take(height / 2).collect();
     let message = message.into_iter().map(|line| vec![(line, TextStyle::Violation)]);

@@ -4,13 +4,17 @@ use super::RenderContext;
 use super::canvas::{Canvas, TextStyle};
 use crate::lane_labels::abbreviate_names;
 use crate::recording::Recording;
+use crate::recording::rows::packet_ends;
 use crate::recording::status::NodeStatus;
 use crate::tui::lane_groups::LaneGroups;
 use crate::tui::view::LaneGrouping;
 use ratatui::layout::Rect;
-use squall_engine::event::{Event, EventKind};
+use squall_engine::event::Event;
 use squall_engine::ids::{EventId, NodeId};
 use squall_explore::text::truncate_end;
+
+/// The width that a request or a log line needs.
+const PROGRAM_TEXT_WIDTH: u16 = 52;
 
 /// The horizontal layout of a diagram row.
 pub(crate) struct ColumnLayout {
@@ -25,19 +29,22 @@ pub(crate) struct ColumnLayout {
     /// Index of the first visible lane.
     pub(crate) first: usize,
     visible_count: usize,
+    /// Whether a row names its ends, because lanes would leave too little room for its text.
+    pub(crate) has_names: bool,
     pub(crate) text: u16,
     pub(crate) right: u16,
 }
 
 impl ColumnLayout {
     pub(crate) fn new(scene: &RenderContext<'_>, area: Rect) -> ColumnLayout {
-        let RenderContext { recording, view } = scene;
+        let RenderContext { recording, view, .. } = scene;
         let groups = LaneGroups::new(recording, view.group);
         let id_width = recording.last_event_id().to_string().len().max(4);
         let time_width = recording.end_time().to_string().len().max(5);
         let lanes = area.x + (id_width + time_width + 4) as u16;
         // Story steps are full sentences, so reserve more width for the text.
         let text_width = match (view.story && view.findings.is_some(), area.width >= 79) {
+            _ if recording.has_programs() => PROGRAM_TEXT_WIDTH,
             (true, true) => 42,
             (false, true) => 33,
             (_, false) => 22,
@@ -63,22 +70,10 @@ impl ColumnLayout {
             labels = shortest_labels;
         }
         let visible_count = usize::from(available / pitch).clamp(1, all.max(1)).min(all);
-        // Scroll so that the lanes of the current event stay visible.
-        let event = recording.event(view.cursor);
-        let event_lanes = event.map(|event| event_endpoints(recording, &event)).unwrap_or_default();
-        let event_lanes = event_lanes.iter().flatten().map(|lane| groups.lane_of(*lane));
-        let (lowest, highest) =
-            (event_lanes.clone().min().unwrap_or(0), event_lanes.max().unwrap_or(0));
-        let first = match highest - lowest < visible_count {
-            // Centre the event's lanes, rounding to a multiple of four so that not every step
-            // scrolls.
-            true => ((lowest + highest).saturating_sub(visible_count) / 2 / 4 * 4)
-                .clamp((highest + 1).saturating_sub(visible_count), lowest),
-            false => (highest + 1).saturating_sub(visible_count),
-        };
-        let first = first.min(all - visible_count);
+        let first = first_visible_lane(scene, &groups, visible_count);
         let text = lanes + visible_count as u16 * pitch;
-        ColumnLayout {
+        let (right, has_names) = (area.right(), false);
+        let layout = ColumnLayout {
             groups,
             id_width,
             time_width,
@@ -87,9 +82,24 @@ impl ColumnLayout {
             labels,
             first,
             visible_count,
+            has_names,
             text,
-            right: area.right(),
+            right,
+        };
+        layout.with_names_if_narrow(scene)
+    }
+
+    fn with_names_if_narrow(self, scene: &RenderContext<'_>) -> ColumnLayout {
+        let longest = scene.recording.lanes.iter().map(|lane| lane.name.len()).max().unwrap_or(0);
+        let text = self.lanes + (2 * longest + 1).min(16) as u16;
+        if scene.recording.has_programs()
+            && scene.view.group == LaneGrouping::Each
+            && self.right < self.text + PROGRAM_TEXT_WIDTH
+            && text < self.text
+        {
+            return ColumnLayout { first: 0, visible_count: 0, has_names: true, text, ..self };
         }
+        self
     }
 
     /// Returns the screen column of a lane, or `None` if the lane is scrolled out of view.
@@ -109,6 +119,27 @@ impl ColumnLayout {
     }
 }
 
+/// Scrolls so that the lanes of the current event stay visible.
+fn first_visible_lane(
+    scene: &RenderContext<'_>,
+    groups: &LaneGroups,
+    visible_count: usize,
+) -> usize {
+    let event = scene.recording.event(scene.view.cursor);
+    let event_lanes = event.map(|event| event_endpoints(scene, &event)).unwrap_or_default();
+    let event_lanes = event_lanes.iter().flatten().map(|lane| groups.lane_of(*lane));
+    let (lowest, highest) =
+        (event_lanes.clone().min().unwrap_or(0), event_lanes.max().unwrap_or(0));
+    let first = match highest - lowest < visible_count {
+        // Centre the event's lanes, rounding to a multiple of four so that not every step
+        // scrolls.
+        true => ((lowest + highest).saturating_sub(visible_count) / 2 / 4 * 4)
+            .clamp((highest + 1).saturating_sub(visible_count), lowest),
+        false => (highest + 1).saturating_sub(visible_count),
+    };
+    first.min(groups.len() - visible_count)
+}
+
 /// Returns the smallest distance between lanes that leaves a space between their labels.
 fn pitch_for(labels: &[String]) -> u16 {
     let widest = labels.iter().map(|label| label.chars().count()).max().unwrap_or(0);
@@ -116,13 +147,12 @@ fn pitch_for(labels: &[String]) -> u16 {
 }
 
 /// Returns the sender's and receiver's lanes for a message. Other events have no sender.
-pub(crate) fn event_endpoints(recording: &Recording, event: &Event) -> [Option<usize>; 2] {
-    let lane = |id: NodeId| recording.lane_of(id);
-    match event.kind {
-        EventKind::Deliver { from, .. } => [lane(from), event.place.and_then(lane)],
-        EventKind::Lost { from, to, .. } => [lane(from), lane(to)],
-        _ => [None, event.place.and_then(lane)],
-    }
+pub(crate) fn event_endpoints(scene: &RenderContext<'_>, event: &Event) -> [Option<usize>; 2] {
+    event_ends(scene, event).map(|end| scene.recording.lane_of(end?))
+}
+
+pub(crate) fn event_ends(scene: &RenderContext<'_>, event: &Event) -> [Option<NodeId>; 2] {
+    if scene.panes.is_unfolded { packet_ends(event) } else { scene.recording.row_ends(event) }
 }
 
 /// Draws the lane names, and the number of lanes scrolled out of view on each side.
@@ -141,7 +171,11 @@ pub(crate) fn draw_lane_header(canvas: &mut Canvas<'_>, columns: &ColumnLayout, 
         let name = &columns.labels[lane];
         canvas.draw_text(x - u16::from(name.len() > 1), area.y, name, TextStyle::Bold);
     }
-    let label = if right > 0 { format!("+{right}  event") } else { "event".to_string() };
+    let label = if right > 0 && !columns.has_names {
+        format!("+{right}  event")
+    } else {
+        "event".to_string()
+    };
     canvas.draw_text(columns.text, area.y, &label, TextStyle::Dim);
 }
 

@@ -2,6 +2,7 @@
 //! and theme.
 
 mod bound;
+mod browser;
 mod canvas;
 mod diagram;
 mod history;
@@ -13,13 +14,15 @@ mod svg;
 mod theme;
 mod timeline;
 
+pub(crate) use browser::render_browser;
 pub use lanes::abbreviate_name;
 pub use svg::frame_to_svg;
 pub use theme::{ColorDepth, Theme};
 
 use crate::recording::Recording;
 use crate::tui::keys::{format_count_hint, format_hints, help_lines};
-use crate::tui::view::{Panel, Prompt, View};
+use crate::tui::log_pane::LogPane;
+use crate::tui::view::{Panel, Panes, Prompt, View};
 use crate::what_if::available_changes;
 use canvas::{Canvas, Row, TextStyle, plain_span};
 use ratatui::buffer::Buffer;
@@ -34,19 +37,41 @@ pub const MIN_SCREEN_SIZE: (u16, u16) = (60, 16);
 pub(crate) struct RenderContext<'a> {
     pub(crate) recording: &'a Recording,
     pub(crate) view: &'a View,
+    pub(crate) panes: &'a Panes,
 }
 
 /// Renders the viewer's screen into a cell buffer of the given size.
 #[must_use]
-pub fn render_frame(
-    recording: &Recording,
-    view: &View,
+pub fn render_frame(recording: &Recording, view: &View, size: (u16, u16), theme: Theme) -> Buffer {
+    render_scene(&RenderContext { recording, view, panes: &Panes::default() }, size, theme)
+}
+
+pub(crate) fn render_scene(scene: &RenderContext<'_>, size: (u16, u16), theme: Theme) -> Buffer {
+    render_screen(size, theme, &|canvas| {
+        if scene.view.help.is_some() {
+            draw_help_screen(canvas, scene);
+        } else if let Some(pane) = &scene.panes.logs {
+            draw_log_layout(canvas, scene, pane);
+        } else if scene.view.alone {
+            draw_maximized_panel(canvas, scene);
+        } else if is_wide_screen(size) {
+            draw_wide_layout(canvas, scene);
+        } else if is_small_screen(size) {
+            draw_narrow_layout(canvas, scene);
+        } else {
+            draw_medium_layout(canvas, scene);
+        }
+    })
+}
+
+/// Calls `draw` on an empty screen, unless that is too small.
+fn render_screen(
     (width, height): (u16, u16),
     theme: Theme,
+    draw: &dyn Fn(&mut Canvas<'_>),
 ) -> Buffer {
     let mut buffer = Buffer::empty(Rect::new(0, 0, width, height));
     let mut canvas = Canvas { buffer: &mut buffer, theme };
-    let scene = RenderContext { recording, view };
     if width < MIN_SCREEN_SIZE.0 || height < MIN_SCREEN_SIZE.1 {
         let (min_width, min_height) = MIN_SCREEN_SIZE;
         canvas.draw_text(
@@ -55,16 +80,8 @@ pub fn render_frame(
             &format!("the terminal is {width}x{height}, but needs {min_width}x{min_height}"),
             TextStyle::Plain,
         );
-    } else if view.help.is_some() {
-        draw_help_screen(&mut canvas, &scene);
-    } else if view.alone {
-        draw_maximized_panel(&mut canvas, &scene);
-    } else if is_wide_screen((width, height)) {
-        draw_wide_layout(&mut canvas, &scene);
-    } else if is_small_screen((width, height)) {
-        draw_narrow_layout(&mut canvas, &scene);
     } else {
-        draw_medium_layout(&mut canvas, &scene);
+        draw(&mut canvas);
     }
     theme.apply_ascii_fallback(&mut buffer);
     buffer
@@ -113,17 +130,22 @@ fn is_wide_screen((width, height): (u16, u16)) -> bool {
 pub(crate) fn handle_click(
     recording: &Recording,
     view: &mut View,
+    panes: &Panes,
     size: (u16, u16),
     (x, y): (u16, u16),
 ) -> bool {
     let (width, height) = size;
-    let scene = RenderContext { recording, view };
-    if let Some(panel) = panel_tab_at(&scene, size, (x, y)) {
+    let scene = RenderContext { recording, view, panes };
+    if panes.logs.is_none()
+        && let Some(panel) = panel_tab_at(&scene, size, (x, y))
+    {
         view.panel = panel;
         return true;
     }
-    let (bars, area) = if is_wide_screen(size) {
-        (1..5, Rect::new(0, 6, width - 41, height - 18))
+    let (bars, area) = if let Some(pane) = &panes.logs {
+        (1..3, area_above_logs(size, pane))
+    } else if is_wide_screen(size) {
+        (1..5, Rect::new(0, 6, sidebar_column(width), height - 18))
     } else if is_small_screen(size) {
         (0..0, Rect::new(0, 2, width, height.saturating_sub(3)))
     } else {
@@ -144,7 +166,7 @@ fn panel_tab_at(scene: &RenderContext<'_>, size: (u16, u16), (x, y): (u16, u16))
     let rows: Vec<(u16, u16, &[Panel])> = if view.alone {
         vec![(1, 2, &Panel::ALL)]
     } else if is_wide_screen(size) {
-        let (left, history) = (width - 41, height - 12);
+        let (left, history) = (sidebar_column(width), height - 12);
         vec![
             (5, left + 3, &SIDEBAR_PANELS),
             (history, 2, &[Panel::History]),
@@ -169,7 +191,7 @@ fn panel_tab_at(scene: &RenderContext<'_>, size: (u16, u16), (x, y): (u16, u16))
 }
 
 fn draw_title_bar(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>) {
-    let RenderContext { recording, view } = scene;
+    let RenderContext { recording, view, .. } = scene;
     let (plan, outcome) = (&recording.header.plan, &recording.outcome);
     let width = canvas.width();
     let wide = width >= 120;
@@ -211,7 +233,14 @@ fn draw_status_line(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>) {
         (Some((prompt, text)), ..) => (format_prompt(scene, *prompt, text), TextStyle::Bold),
         (None, Some(count), _) => (count, TextStyle::Bold),
         (None, None, Some(remark)) => (remark.clone(), TextStyle::Bold),
-        (None, None, None) => (format_hints(width.saturating_sub(2)), TextStyle::Dim),
+        (None, None, None) => match &scene.panes.logs {
+            Some(pane) => logs::format_status(pane),
+            None if scene.recording.has_programs() => {
+                let own = "L logs  p packets  ";
+                (own.to_string() + &format_hints(width - 2 - own.len()), TextStyle::Dim)
+            }
+            None => (format_hints(width - 2), TextStyle::Dim),
+        },
     };
     canvas.draw_text(1, y, &truncate_end(&text, width.saturating_sub(2)), tone);
 }
@@ -240,13 +269,18 @@ fn format_prompt(scene: &RenderContext<'_>, prompt: Prompt, text: &str) -> Strin
 /// The panels that share the sidebar in the wide layout.
 const SIDEBAR_PANELS: [Panel; 3] = [Panel::State, Panel::Faults, Panel::Net];
 
+/// Returns the column of the line between the diagram and the sidebar.
+fn sidebar_column(width: u16) -> u16 {
+    width - width / 3 - 1
+}
+
 fn sidebar_panel(view: &View) -> Panel {
     if SIDEBAR_PANELS.contains(&view.panel) { view.panel } else { Panel::State }
 }
 
 fn draw_wide_layout(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>) {
     let (width, height) = (canvas.width(), canvas.height());
-    let left = width - 41;
+    let left = sidebar_column(width);
     draw_title_bar(canvas, scene);
     timeline::draw_wide_timeline(canvas, scene, 1);
     let history = height - 12;
@@ -324,6 +358,22 @@ fn draw_narrow_layout(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>) {
     draw_status_line(canvas, scene);
 }
 
+fn area_above_logs((width, height): (u16, u16), pane: &LogPane) -> Rect {
+    if pane.is_maximized { Rect::new(0, 3, width, 0) } else { Rect::new(0, 4, width, height / 3) }
+}
+
+fn draw_log_layout(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, pane: &LogPane) {
+    let area = area_above_logs((canvas.width(), canvas.height()), pane);
+    draw_title_bar(canvas, scene);
+    timeline::draw_compact_timeline(canvas, scene, 1);
+    if !pane.is_maximized {
+        canvas.draw_rule(3, 0, area.width, &format_diagram_heading(scene));
+        diagram::draw_diagram(canvas, scene, area);
+    }
+    logs::draw_log_pane(canvas, scene, pane, area.bottom());
+    draw_status_line(canvas, scene);
+}
+
 fn draw_maximized_panel(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>) {
     let (width, height) = (canvas.width(), canvas.height());
     draw_title_bar(canvas, scene);
@@ -358,7 +408,12 @@ fn format_diagram_heading(scene: &RenderContext<'_>) -> String {
     if let Some((keep, at)) = view.keep {
         text += &format!("  {} of {at}", keep.name());
     }
-    if view.story {
+    if scene.panes.is_unfolded {
+        text += "  packets";
+    }
+    if scene.panes.is_outline {
+        text += "  outline (s whole story, Esc all rows)";
+    } else if view.story {
         let unnecessary =
             view.findings.as_ref().map_or(0, |findings| findings.unnecessary_step_count());
         text += &match (&view.findings, unnecessary) {

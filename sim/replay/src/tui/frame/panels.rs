@@ -177,7 +177,9 @@ fn render_event_panel(scene: &RenderContext<'_>, width: usize, height: usize) ->
         _ => String::new(),
     };
     let location = recording.describe_location(&event);
-    let description = recording.describe_event(&event);
+    let parts = recording.row_parts(&event);
+    let is_raw = scene.panes.is_unfolded || parts.is_empty();
+    let description = if is_raw { recording.describe_event(&event) } else { parts.join(" · ") };
     let text = format!("{} {} ms {kind} {location}{sent}: {description}", event.id, event.at);
     let text = wrap_words(&text, width).into_iter().map(|line| vec![(line, TextStyle::Bold)]);
     let mut rows: Vec<Row> = text.collect();

@@ -7,12 +7,13 @@ use crate::recording::Recording;
 use crate::recording::status::NodeStatus;
 use squall_check::markup::format_count;
 use squall_engine::ids::{EventId, NodeId};
-use squall_explore::text::truncate_end;
+use squall_explore::text::{truncate_end, wrap_words};
 
 /// Maximum widths of a column heading, a role and a value in the node table.
 const MAX_HEADING_WIDTH: usize = 6;
 const MAX_ROLE_WIDTH: usize = 9;
 const MAX_VALUE_WIDTH: usize = 10;
+const MAX_VALUE_ROWS: usize = 3;
 
 /// Renders the node table and the diff, side by side if the panel is wide enough and stacked
 /// otherwise.
@@ -45,7 +46,7 @@ pub(crate) fn render_state_panel(
 
 /// Renders one row per node, with its role and as many fields as fit.
 fn render_node_table(scene: &RenderContext<'_>, width: usize, max_rows: usize) -> Vec<Row> {
-    let RenderContext { recording, view } = scene;
+    let RenderContext { recording, view, .. } = scene;
     let nodes = recording.header.nodes.len();
     let here = view.selected_node(recording).unwrap_or(0);
     let max_nodes = max_rows.saturating_sub(1).max(1);
@@ -169,7 +170,7 @@ fn format_role(recording: &Recording, node: usize, at: EventId) -> String {
 
 /// Renders the selected node's diff against the base event, followed by the changes on other nodes.
 fn render_state_diff(scene: &RenderContext<'_>, width: usize) -> Vec<Row> {
-    let RenderContext { recording, view } = scene;
+    let RenderContext { recording, view, .. } = scene;
     let (at, base) = (view.cursor, view.base_event(recording));
     let mut rows = Vec::new();
     let here = view.selected_node(recording);
@@ -187,13 +188,13 @@ fn render_state_diff(scene: &RenderContext<'_>, width: usize) -> Vec<Row> {
             let head = format!("{} at {at}  Δ since {base} (D)", recording.header.nodes[node]);
             let mut node_rows = vec![vec![(truncate_end(&head, width), TextStyle::Bold)]];
             let shown = all.iter().filter(|field| view.unchanged || field.sign != ' ');
-            node_rows.extend(shown.map(|field| field.to_row(view.field.as_deref(), width)));
+            node_rows.extend(shown.flat_map(|field| field.to_rows(view.field.as_deref(), width)));
             rows.splice(0..0, node_rows);
         } else if changed {
             let name = &recording.header.nodes[node];
             rows.push(vec![(name.clone(), TextStyle::Bold)]);
             let changed_fields = all.iter().filter(|field| field.sign != ' ');
-            rows.extend(changed_fields.map(|field| field.to_row(None, width)));
+            rows.extend(changed_fields.flat_map(|field| field.to_rows(None, width)));
         } else {
             unchanged += 1;
         }
@@ -208,10 +209,13 @@ struct FieldDiff {
     sign: char,
     name: String,
     text: String,
+    /// The new value of a changed field, whose old one is `text`.
+    new: Option<String>,
 }
 
 impl FieldDiff {
-    fn to_row(&self, focus: Option<&str>, width: usize) -> Row {
+    /// A change that is too long for one row continues with the new value on further rows.
+    fn to_rows(&self, focus: Option<&str>, width: usize) -> Vec<Row> {
         let tone = match self.sign {
             '+' => TextStyle::Added,
             '-' => TextStyle::Removed,
@@ -220,7 +224,16 @@ impl FieldDiff {
         };
         let mark = if focus == Some(&self.name) { '▌' } else { self.sign };
         let text = format!("{mark} {:<12} {}", truncate_end(&self.name, 12), self.text);
-        vec![(truncate_end(&text, width), tone)]
+        let lines = match &self.new {
+            Some(new) if text.chars().count() + " -> ".len() + new.chars().count() > width => {
+                let wrapped = wrap_words(&format!("-> {new}"), width.saturating_sub(2));
+                let rest = wrapped.into_iter().take(MAX_VALUE_ROWS).map(|line| format!("  {line}"));
+                std::iter::once(text).chain(rest).collect()
+            }
+            Some(new) => vec![format!("{text} -> {new}")],
+            None => vec![text],
+        };
+        lines.iter().map(|line| vec![(truncate_end(line, width), tone)]).collect()
     }
 }
 
@@ -242,7 +255,8 @@ fn diff_field(name: &str, old: Option<&String>, new: Option<&str>) -> FieldDiff 
         (None, Some(new)) => ('+', new.to_string()),
         (Some(old), None) => ('-', old.clone()),
         (Some(old), Some(new)) if old == new => (' ', new.to_string()),
-        (Some(old), Some(new)) => ('~', format!("{old} -> {new}")),
+        (Some(old), Some(_)) => ('~', old.clone()),
     };
-    FieldDiff { sign, name: name.to_string(), text }
+    let new = if sign == '~' { new.map(String::from) } else { None };
+    FieldDiff { sign, name: name.to_string(), text, new }
 }

@@ -15,7 +15,10 @@ const NODE_FAULT_KINDS: [&str; 10] =
 /// Draws the timeline with a heading and three rows: event density, link faults and node faults.
 pub(crate) fn draw_wide_timeline(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, y: u16) {
     let width = canvas.width();
-    canvas.draw_rule(y, 0, width, "Timeline");
+    let (start, span) = window(scene);
+    let range =
+        format!("Timeline  {} to {} ms", Time::from_nanos(start), Time::from_nanos(start + span));
+    canvas.draw_rule(y, 0, width, if scene.panes.zoom > 0 { &range } else { "Timeline" });
     if scene.view.playing > 0 {
         let label = format!(" playing, {} per tick ", scene.view.playing);
         canvas.draw_text(width.saturating_sub(label.len() as u16 + 3), y, &label, TextStyle::Plain);
@@ -49,12 +52,26 @@ pub(crate) fn draw_compact_timeline(canvas: &mut Canvas<'_>, scene: &RenderConte
 pub(crate) fn time_at_column(scene: &RenderContext<'_>, width: u16, x: u16) -> Option<Time> {
     let column_count = u128::from(width - LABEL_WIDTH - 1).max(2);
     let column = u128::from(x.checked_sub(LABEL_WIDTH)?).min(column_count - 1);
-    let nanos = column * u128::from(scene.recording.end_time().as_nanos()) / (column_count - 1);
+    let (start, span) = window(scene);
+    let nanos = u128::from(start) + column * u128::from(span) / (column_count - 1);
     Some(Time::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX)))
 }
 
 fn injected_faults<'a>(scene: &RenderContext<'a>) -> impl Iterator<Item = &'a Injection> {
-    scene.recording.outcome.strikes.iter().filter(|injection| injection.skipped.is_none())
+    let ((start, span), is_zoomed) = (window(scene), scene.panes.zoom > 0);
+    let is_outside = move |it: &Injection| {
+        is_zoomed
+            && (start + span < it.at.as_nanos() || it.until.unwrap_or(it.at).as_nanos() < start)
+    };
+    scene.recording.outcome.strikes.iter().filter(move |it| it.skipped.is_none() && !is_outside(it))
+}
+
+/// Returns the start and the length of the visible time around the cursor, in nanoseconds.
+fn window(scene: &RenderContext<'_>) -> (u64, u64) {
+    let end = scene.recording.end_time().as_nanos();
+    let now = scene.recording.event(scene.view.cursor).map_or(0, |event| event.at.as_nanos());
+    let span = end >> scene.panes.zoom;
+    (now.saturating_sub(span / 2).min(end - span), span)
 }
 
 fn timeline_width(canvas: &Canvas<'_>) -> u16 {
@@ -62,18 +79,20 @@ fn timeline_width(canvas: &Canvas<'_>) -> u16 {
 }
 
 fn column_at_time(canvas: &Canvas<'_>, scene: &RenderContext<'_>, at: Time) -> u16 {
-    let end = u128::from(scene.recording.end_time().as_nanos().max(1));
+    let (start, span) = window(scene);
     let column_count = u128::from(timeline_width(canvas));
-    let column = u128::from(at.as_nanos()) * column_count.saturating_sub(1) / end;
+    let column = u128::from(at.as_nanos().saturating_sub(start)) * column_count.saturating_sub(1)
+        / u128::from(span.max(1));
     LABEL_WIDTH + column.min(column_count.saturating_sub(1)) as u16
 }
 
 fn draw_event_density(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, y: u16) {
-    canvas.draw_text(1, y, "events", TextStyle::Plain);
-    let (column_count, end) =
-        (u64::from(timeline_width(canvas)), scene.recording.end_time().as_nanos());
+    let factor = format!("{}x", 1 << scene.panes.zoom);
+    canvas.draw_text(1, y, if scene.panes.zoom > 0 { &factor } else { "events" }, TextStyle::Plain);
+    let (column_count, (start, span)) = (u64::from(timeline_width(canvas)), window(scene));
     let until = |column: u64| {
-        let at = u128::from(end + 1) * u128::from(column) / u128::from(column_count);
+        let at = u128::from(start)
+            + u128::from(span + 1) * u128::from(column) / u128::from(column_count);
         scene.recording.count_events_before(Time::from_nanos(at as u64))
     };
     let counts: Vec<usize> = (0..column_count).map(|at| until(at + 1) - until(at)).collect();

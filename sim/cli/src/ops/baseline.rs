@@ -22,7 +22,7 @@ struct Baseline {
 
 /// Returns the known failure groups in a baseline file. If `allow_missing` is true, a missing file
 /// counts as an empty baseline.
-pub(super) fn read_baseline(path: &str, allow_missing: bool) -> Result<KnownFailures, CliError> {
+pub(crate) fn read_baseline(path: &str, allow_missing: bool) -> Result<KnownFailures, CliError> {
     if allow_missing && !Path::new(path).exists() {
         return Ok(KnownFailures::default());
     }
@@ -41,7 +41,7 @@ pub(super) fn read_baseline(path: &str, allow_missing: bool) -> Result<KnownFail
 }
 
 /// Atomically writes a baseline that contains both the known and the newly found failure groups.
-pub(super) fn write_baseline(
+pub(crate) fn write_baseline(
     path: &str,
     mut known: KnownFailures,
     groups: &[Finding],

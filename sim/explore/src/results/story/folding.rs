@@ -1,0 +1,257 @@
+//! Folds the packets of real programs into requests. Stories, `explain`, the replay and the report
+//! all decide here which events deserve a row.
+
+use super::programs::describe_program_event;
+use super::record::is_routine_effect;
+use crate::text::to_single_line;
+use serde::{Deserialize, Serialize};
+use squall_engine::event::{Event, EventKind};
+use squall_engine::ids::{EventId, NodeId, Time};
+use squall_engine::logs::LogRecord;
+use squall_engine::sorted::VecMap;
+use squall_engine::units::Span;
+use std::collections::BTreeMap;
+
+/// A program that wakes up this soon after an input is still working on that input.
+pub(super) const HANDOVER: Span = Span::millis(10);
+/// Begins the text of a segment whose bytes were sent before.
+pub const RETRANSMITS: &str = "retransmits ";
+/// A row states the duration of a request that takes at least this long.
+const SLOW: Span = Span::millis(500);
+
+/// A request of a program with its result. Events cannot gain fields, so this travels as the JSON
+/// of a log record, at the event that ends the request.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RequestRecord {
+    /// The node that sent the request.
+    pub client: NodeId,
+    /// The node that has the server's address.
+    pub server: Option<NodeId>,
+    /// A preview of the request.
+    pub request: String,
+    /// A preview of the response, or the reason why there is none.
+    pub response: String,
+    /// Whether a whole response has arrived that does not blame the server.
+    pub has_succeeded: bool,
+    /// Whether a driver, a test or a final check sent the request.
+    pub is_load: bool,
+    /// The time since the request was sent.
+    pub elapsed_ns: u64,
+    /// The first events at which the client sent or received a part of the exchange.
+    pub events: Vec<EventId>,
+}
+
+impl RequestRecord {
+    /// The target of the log records that hold requests.
+    pub const TARGET: &str = "squall-request";
+
+    fn describe(&self) -> String {
+        let RequestRecord { request, response, elapsed_ns, .. } = self;
+        if *elapsed_ns < SLOW.as_nanos() {
+            return format!("{request} → {response}");
+        }
+        let tenths = elapsed_ns / 100_000_000;
+        format!("{request} → ({}.{} s) {response}", tenths / 10, tenths % 10)
+    }
+}
+
+/// What the input of an event is worth to a reader, apart from its notes and consequences.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fold {
+    /// An operation, a request with its response, a readable message or a fault.
+    Shown,
+    /// A retransmission, a repeated message or a lost segment, which only a story may need.
+    Detail,
+    /// A packet of the request that this later event shows.
+    Into(EventId),
+    /// A wake-up, a ping, a fragment, unreadable bytes, or the set-up of a connection.
+    Noise,
+}
+
+/// What has started the work to which an event belongs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Origin {
+    Unknown,
+    Timer,
+    Operation(EventId),
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Entry {
+    id: EventId,
+    at: Time,
+    /// The event whose handler performs this effect or has sent this message. Otherwise `id`.
+    handler: EventId,
+    /// The sender and the recipient of a delivered message.
+    link: Option<(NodeId, NodeId)>,
+    is_effect: bool,
+    origin: Origin,
+    fold: Fold,
+}
+
+/// The folds and requests of a run's events.
+#[derive(Debug, Default)]
+pub struct Folding {
+    entries: Vec<Entry>,
+    requests: VecMap<EventId, Vec<RequestRecord>>,
+    /// Whether the last message or request with each sender, recipient and text has succeeded.
+    seen: BTreeMap<(NodeId, Option<NodeId>, String), bool>,
+}
+
+impl Folding {
+    /// Adds the next event, which has its text and these log records.
+    pub fn add(&mut self, event: &Event, logs: &[LogRecord]) {
+        let mut entry = self.build_entry(event);
+        let records = logs.iter().filter(|record| record.target == RequestRecord::TARGET);
+        let requests: Vec<RequestRecord> =
+            records.filter_map(|record| serde_json::from_str(&record.message).ok()).collect();
+        if requests.is_empty() {
+            entry.fold = self.classify(event, entry.origin);
+        }
+        for request in requests {
+            // A response continues the work of its request, whatever has woken the server.
+            let first = request.events.first().and_then(|id| self.entry(*id));
+            entry.origin = first.map_or(entry.origin, |first| first.origin);
+            let key = (request.client, request.server, request.request.clone());
+            let is_ping = self.seen.insert(key, request.has_succeeded) == Some(true)
+                && request.has_succeeded
+                && !request.is_load
+                && entry.origin == Origin::Timer;
+            if !is_ping {
+                entry.fold = Fold::Shown;
+            }
+            // The packets of a failed request show whether it has reached the server.
+            if request.has_succeeded {
+                self.fold_packets(&request, event.id);
+            }
+            self.requests.entry(event.id).or_default().push(request);
+        }
+        self.entries.push(entry);
+    }
+
+    fn build_entry(&self, event: &Event) -> Entry {
+        let Event { id, at, kind, .. } = *event;
+        let cause = self.entry(event.cause);
+        let origin = match (kind, cause) {
+            (EventKind::Invoke, _) => Origin::Operation(id),
+            (EventKind::Timer, Some(cause)) if at.since(cause.at) > HANDOVER => Origin::Timer,
+            _ => cause.map_or(Origin::Unknown, |cause| cause.origin),
+        };
+        let link = match kind {
+            EventKind::Deliver { from, .. } => event.place.map(|to| (from, to)),
+            _ => None,
+        };
+        let is_effect = kind == EventKind::Effect;
+        let handler = match cause {
+            _ if !is_effect && link.is_none() => id,
+            Some(cause) if cause.is_effect => cause.handler,
+            _ => event.cause,
+        };
+        Entry { id, at, handler, link, is_effect, origin, fold: Fold::Noise }
+    }
+
+    fn classify(&mut self, event: &Event, origin: Origin) -> Fold {
+        let input = event.text.as_deref().and_then(|it| it.split(" · ").next()).unwrap_or_default();
+        let (from, to, is_lost) = match (event.kind, event.place) {
+            (EventKind::Deliver { from, .. }, Some(to)) => (from, to, false),
+            (EventKind::Lost { from, to, .. }, _) => (from, to, true),
+            (EventKind::Timer, _) if input == "Wake" => return Fold::Noise,
+            (EventKind::Effect, _) if is_routine_effect(input) || is_output_note(input) => {
+                return Fold::Noise;
+            }
+            (EventKind::Idle | EventKind::Synced, _) => return Fold::Noise,
+            (EventKind::Resend { .. } | EventKind::Session { .. }, _) => return Fold::Noise,
+            _ => return Fold::Shown,
+        };
+        if from.is_client() || to.is_client() {
+            return if is_lost || to.is_client() { Fold::Shown } else { Fold::Detail };
+        }
+        let mut parts = input.split("; ").filter(|part| !is_transport(part)).peekable();
+        if parts.peek().is_none() {
+            return if is_lost && input != "acknowledges" { Fold::Detail } else { Fold::Noise };
+        }
+        let is_detail = parts.all(|part| part.starts_with(RETRANSMITS) || part == "resets")
+            || origin == Origin::Timer
+                && self.seen.insert((from, Some(to), format!(" {input}")), true).is_some();
+        if is_detail { Fold::Detail } else { Fold::Shown }
+    }
+
+    fn fold_packets(&mut self, request: &RequestRecord, row: EventId) {
+        let (Some(server), Some(first)) = (request.server, request.events.first()) else { return };
+        let start = self.entries.partition_point(|entry| entry.id <= *first);
+        for entry in self.entries[start..].iter_mut().filter(|entry| entry.fold != Fold::Noise) {
+            let is_part = entry.link == Some((request.client, server))
+                && request.events.contains(&entry.handler)
+                || entry.link == Some((server, request.client))
+                    && request.events.contains(&entry.id);
+            if is_part && !self.requests.contains_key(&entry.id) {
+                entry.fold = Fold::Into(row);
+            }
+        }
+    }
+
+    fn entry(&self, id: EventId) -> Option<&Entry> {
+        Some(&self.entries[self.entries.binary_search_by_key(&id, |entry| entry.id).ok()?])
+    }
+
+    /// Returns the fold of an event.
+    #[must_use]
+    pub fn fold(&self, id: EventId) -> Fold {
+        self.entry(id).map_or(Fold::Shown, |entry| entry.fold)
+    }
+
+    /// Returns the requests that end at an event.
+    #[must_use]
+    pub fn requests(&self, id: EventId) -> &[RequestRecord] {
+        self.requests.get(&id).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the events that end the requests which an operation has caused.
+    pub(super) fn requests_of(&self, invoked: EventId) -> impl Iterator<Item = EventId> {
+        let is_own = move |entry: &Entry| entry.origin == Origin::Operation(invoked);
+        self.requests.keys().copied().filter(move |id| self.entry(*id).is_some_and(is_own))
+    }
+
+    /// Returns all requests, each with the event that ends it.
+    pub(super) fn all_requests(
+        &self,
+    ) -> impl DoubleEndedIterator<Item = (EventId, &RequestRecord)> {
+        self.requests.iter().flat_map(|(id, all)| all.iter().map(|request| (*id, request)))
+    }
+
+    /// Describes the requests that end at an event, if there are any.
+    #[must_use]
+    pub fn describe_requests(&self, id: EventId) -> Option<String> {
+        let all: Vec<String> =
+            self.requests.get(&id)?.iter().map(RequestRecord::describe).collect();
+        Some(to_single_line(&all.join("; ")))
+    }
+}
+
+/// Returns the notes of a program's event, without the preview of its output.
+#[must_use]
+pub fn program_notes(event: &Event) -> Vec<String> {
+    if !event.text.as_deref().is_some_and(|text| text.contains(" · ")) {
+        return Vec::new();
+    }
+    let text = describe_program_event(event);
+    text.split(" · ").skip(1).filter(|note| !is_output_note(note)).map(String::from).collect()
+}
+
+/// Returns true for the note that previews what a program has printed.
+#[must_use]
+pub fn is_output_note(note: &str) -> bool {
+    note.starts_with("prints ")
+}
+
+/// Returns true if a segment has nothing that a person could read. A trace stores no more than this
+/// text about a segment.
+fn is_transport(text: &str) -> bool {
+    let text = text.strip_prefix(RETRANSMITS).unwrap_or(text);
+    let after_count = text.trim_start_matches(|it: char| it.is_ascii_digit());
+    matches!(text, "acknowledges" | "accepts" | "closes" | "… end of body")
+        || after_count.starts_with(" bytes")
+        || text.starts_with("connects to port ")
+        || text.starts_with("PostgreSQL ")
+        || text.strip_prefix("HTTP/2 ").is_some_and(|name| name.starts_with(char::is_alphabetic))
+}

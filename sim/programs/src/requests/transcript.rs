@@ -1,0 +1,80 @@
+//! Previews a request and its response for the readers of a run.
+
+use super::connection::{Exchange, Route};
+use super::{Event, Peers, Side, Source, Status};
+use crate::preview;
+use squall::RequestRecord;
+use squall::engine::ids::EventId;
+use squall::logs::{self, Level};
+use squall::prelude::Time;
+
+const MAX_CHARS: usize = 200;
+/// The packets of a longer exchange, such as a stream, keep rows of their own.
+const MAX_EVENTS: usize = 16;
+
+/// What has been sent and received of an exchange. It stays empty if the run has no reader.
+#[derive(Debug, Default)]
+pub(super) struct Transcript {
+    /// The previews, by [`Side`].
+    texts: [String; 2],
+    events: Vec<EventId>,
+}
+
+/// Returns true if a reader of the run wants its requests.
+pub(crate) fn is_transcribed() -> bool {
+    logs::enabled(Level::Info, RequestRecord::TARGET)
+}
+
+/// Adds an [`Event::Text`] if a reader wants it.
+pub(super) fn push_text(events: &mut Vec<Event>, text: impl FnOnce() -> String) {
+    events.extend(is_transcribed().then(|| Event::Text(text())));
+}
+
+pub(super) fn append(preview: &mut String, text: &str) {
+    if preview.len() < MAX_CHARS {
+        *preview = preview::truncate(format!("{preview} {text}").trim(), MAX_CHARS);
+    }
+}
+
+impl Transcript {
+    pub(super) fn add(&mut self, side: Side, text: &str) {
+        append(&mut self.texts[side as usize], text);
+        let event = squall::current().map(|current| current.event);
+        if self.events.len() < MAX_EVENTS && self.events.last() != event.as_ref() {
+            self.events.extend(event);
+        }
+    }
+}
+
+/// Logs an exchange that has ended. Those of built-in clients already appear as operations.
+pub(super) fn log_exchange(peers: Peers, exchange: &Exchange, now: Time) {
+    if peers.client.is_client() || !is_transcribed() {
+        return;
+    }
+    let [request, response] = exchange.transcript.texts.clone();
+    let request = match &exchange.route {
+        Route::Undecoded => return,
+        Route::Connect => format!("connects to port {}", peers.port),
+        Route::Named(line) if request.is_empty() => preview::shorten(line),
+        Route::Named(_) => request,
+    };
+    let response = match &exchange.status {
+        Status::Succeeded if response.is_empty() => "ok".to_string(),
+        Status::Rejected(error) | Status::Failed(error) if !response.contains(error) => {
+            error.clone()
+        }
+        _ => response,
+    };
+    let record = RequestRecord {
+        client: peers.client,
+        server: peers.server.ok(),
+        request,
+        response,
+        has_succeeded: !matches!(exchange.status, Status::Failed(_)),
+        is_load: peers.source != Source::Program,
+        elapsed_ns: now.since(exchange.sent).as_nanos(),
+        events: exchange.transcript.events.clone(),
+    };
+    let json = serde_json::to_string(&record).expect("a request is plain data");
+    logs::record(Level::Info, RequestRecord::TARGET, &json);
+}

@@ -1,0 +1,159 @@
+//! Tests the sweep browser, the log pane and the rows of real programs through `replay --headless`.
+
+use crate::harness::{TRIAL, TmpDir};
+use std::fs;
+use std::process::Command;
+
+tests![
+    sweep_lists_common_traits_and_reopens_every_failure,
+    log_pane_parses_filters_and_folds_lines,
+    requests_replace_their_packets,
+    shrinking_keeps_one_cause_in_one_group,
+];
+
+/// A program that cannot restart in one of its modes.
+const RESTARTS: &str = r#"
+scenario = { protocol = 'programs', duration = '2s' }
+cluster.nodes = { db2 = 1 }
+faults = [{ at = '1s', crash = { down = '100ms', unsynced = 'keep' }, nodes = 'db21' }]
+vary."config.programs.db2.environment.MODE" = ['fast', 'safe']
+vary."config.programs.db2.environment.COLOR" = ['red', 'blue']
+config.programs.db2.command = ['sh', '-c', '''
+echo '{"level":"error","ts":1,"msg":"no peers","tried":3}'
+echo 'time=1 level=warn msg="slow \"disk\"" took=7ms'
+for n in 1 2 3; do echo "[INFO] tick $n"; done
+printf '\033[2J<script>x\a\n'
+if [ -e pid ] && [ $MODE = fast ]; then echo 'reusing the pid file'; echo stale; exit 3; fi
+: > pid; exec sleep 99''']
+"#;
+
+/// A client whose second request gets its response late, and in two segments.
+const REQUESTS: &str = r#"
+scenario = { protocol = 'programs', duration = '9s' }
+cluster.nodes = { app = 1, web = 1 }
+faults = [{ at = '2900ms', for = '150ms', partition.isolate = 'web1' }]
+config.programs.web.command = ['python3', '-S', '-c', '''
+import socket, time
+peer = socket.create_server(("", 80)).accept()[0]
+while request := peer.recv(999):
+    peer.send(b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n")
+    time.sleep(1 if b"slow" in request else 0)
+    peer.send(b"done")''']
+config.programs.app.command = ['bash', '-c', '''
+sleep 3 & sleep 1; exec 3<>/dev/tcp/web1/80; wait
+for path in first slow ping ping ping; do
+    env printf "GET /$path HTTP/1.1\r\n\r\n" >&3; read -N 42 <&3; sleep 0.1
+done; exit 3''']
+"#;
+
+struct Project(TmpDir);
+
+impl Project {
+    fn new(name: &str, scenario: &str) -> Project {
+        let dir = TmpDir::new(&format!("triage-{name}"));
+        fs::write(dir.path().join("s.toml"), format!("format = 1{scenario}")).unwrap();
+        Project(dir)
+    }
+
+    #[track_caller]
+    fn squall(&self, code: i32, line: &str) -> String {
+        let output = Command::new(TRIAL).args(line.split(' ')).current_dir(self.0.path()).output();
+        let output = output.expect("squall-trial starts");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{line}: {text}");
+        text
+    }
+
+    fn screen(&self, source: &str, keys: &str) -> String {
+        self.squall(0, &format!("replay {source} --headless --size 110x70 --keys={keys}"))
+    }
+
+    fn read(&self, path: &str) -> String {
+        fs::read_to_string(self.0.path().join(path)).expect("the file exists")
+    }
+}
+
+#[track_caller]
+fn check(text: &str, present: &[&str], absent: &[&str]) {
+    present.iter().for_each(|part| assert!(text.contains(part), "no `{part}` in:\n{text}"));
+    absent.iter().for_each(|part| assert!(!text.contains(part), "`{part}` in:\n{text}"));
+}
+
+fn sweep_lists_common_traits_and_reopens_every_failure() {
+    let project = Project::new("sweep", RESTARTS);
+    let sweep = "sweep s.toml --jobs 1 --no-shrink --seeds";
+    project.squall(1, &format!("{sweep} 14"));
+    let stored = || fs::read_dir(project.0.path().join("squall-out/failures")).unwrap().count() - 1;
+    let (failed, passed) = (stored(), 14 - stored());
+    let counts = format!("{failed} of {failed} failures, 0 of {passed} passes");
+    let traits =
+        ["1 failure group in 14 runs", "MODE = ", "prints `reusing the pid file`", &counts];
+    check(
+        &project.squall(0, "replay squall-out"),
+        &traits,
+        &["COLOR", "no peers", "fault: crash", "`stale`"],
+    );
+
+    let screen = |keys| project.screen("squall-out", keys);
+    check(&screen(""), &["▌ new", &counts, "crash db2"], &[]);
+    check(&screen("lG<Enter>L"), &["* reusing the pid file", "E  no peers"], &["* no peers"]);
+    check(&screen("lG<Enter>q"), &[&format!("Repro {0} of {0}", failed + 1)], &[]);
+    check(&screen("lGs"), &["shrink: exit code 0"], &[]);
+    check(&screen("lG"), &["-small.json", "crash db2"], &[]);
+    check(&screen("b<Enter>"), &["▌ known"], &[]);
+    check(&project.read("known.json"), &["stale"], &[]);
+
+    // Four runs are too few for a comparison. Their sweep keeps only the repro that the user made.
+    project.squall(1, &format!("{sweep} 4"));
+    check(&project.squall(0, "replay squall-out"), &["in 4 runs"], &["passes"]);
+    check(&screen("l"), &[&format!("Repro 1 of {}", stored())], &[]);
+    check(&project.squall(2, "replay squall-out --at 3"), &["omit --seed, --set and --at"], &[]);
+    fs::write(project.0.path().join("squall-out/failures/index.json"), "{").unwrap();
+    check(&project.squall(2, "replay squall-out"), &["index.json: not an index", "line 1"], &[]);
+}
+
+fn log_pane_parses_filters_and_folds_lines() {
+    let project = Project::new("logs", RESTARTS);
+    let run = "s.toml --seed 1 --set config.programs.db2.environment.MODE=fast";
+    project.squall(1, &format!("run {run} --trace s.trace"));
+    let screen = |keys: &str| project.screen("s.trace", &format!("Lz{keys}"));
+    let lines = ["E  no peers tried=3", "W  slow \"disk\" took=7ms", "I  3x tick 1", "<script>x"];
+    check(&screen(""), &lines, &["tick 2", "\x1b", "\x07", "in no passing run"]);
+    check(&screen("r"), &["tick 2"], &["3x"]);
+    check(&screen("/level:warn<Space>node:db2<Enter>"), &lines[..2], &["tick"]);
+    check(&screen("/T.CK<Space>[2]<Enter>"), &["tick 2"], &["tick 1", "peers"]);
+    check(&screen("/(<Enter>"), &["invalid expression", "peers"], &[]);
+    check(&screen("/node:x<Enter>"), &["no node or kind is named `x`"], &[]);
+    check(&screen("g"), &["seed 1  #1 "], &[]);
+    check(&screen(">>"), &["\n 4x "], &[]);
+
+    project.squall(0, "report s.trace");
+    check(&project.read("s.html"), &["<td>db2</td>", "&lt;script&gt;x"], &["<td>db21"]);
+    check(&project.squall(0, &format!("inspect {run} --at 500ms")), &["\ndb2"], &["\ndb21"]);
+}
+
+fn requests_replace_their_packets() {
+    let project = Project::new("requests", REQUESTS);
+    check(&project.squall(1, "run s.toml --seed 1 --logs --trace s.trace"), &[], &["elapsed_ns"]);
+    let rows = project.screen("s.trace", "<Esc>");
+    let packets = ["connects to port 80", "retransmits GET /first", "acknowledges"];
+    check(&rows, &["GET /first → 200 OK done", "GET /slow → (1.0 s) 200 OK done"], &packets);
+    assert_eq!([rows.matches("/slow").count(), rows.matches("/ping").count()], [1, 1], "{rows}");
+    check(&project.screen("s.trace", "pg"), &packets, &["→ 200"]);
+}
+
+fn shrinking_keeps_one_cause_in_one_group() {
+    let scenario = "
+        scenario = { protocol = 'programs', duration = '2s' }
+        cluster.nodes = 1
+        config.programs.node.command = ['sh', '-c', 'mkdir lock && exec sleep 99']
+        vary.faults = [
+            [{ at = '1s', nodes = 'n1', crash = { down = '100ms', unsynced = 'keep' } }],
+            [{ at = '1s', nodes = 'n1', restart = { down = '100ms' } }],
+        ]";
+    let project = Project::new("variants", scenario);
+    project.squall(1, "sweep s.toml --jobs 1 --grid --seeds 1");
+    let screen = project.screen("squall-out", "b<Enter>l");
+    check(&screen, &["1 failure group in 2 runs", "Repro 1 of 4"], &[]);
+    assert_eq!(project.read("known.json").matches("fingerprint").count(), 2);
+}
