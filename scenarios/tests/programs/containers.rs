@@ -150,6 +150,21 @@ x-squall: { faults: [] }";
     project.expect(1, "run compose.toml --seed 1 --set config.programs.app.ready.loopback=false");
 }
 
+pub(crate) fn published_port_of_a_service_reaches_its_sidecar() {
+    let compose = "
+services:
+  vpn: { image: ./image, ports: [80] }
+  app: { image: ./image, volumes: [./server:/server:ro], network_mode: 'service:vpn' }
+x-squall:
+  checks: { recovers_within: 2s }
+  faults: [{ at: 1s, nodes: app, crash: { down: 1s, unsynced: keep } }]";
+    let script = "if [ -e /server ] && [ ! -e /again ]; then
+        : >/again; sync; exec /server publish 80; fi";
+    let output =
+        with_server(project("published", compose, script)).expect(1, &format!("run {RUN}"));
+    assert!(output.contains("`GET app/` has failed (connection refused)"), "{output}");
+}
+
 pub(crate) fn restarted_server_needs_no_so_reuseaddr() {
     let compose = "
 services: { app: { image: ./image, restart: always, volumes: [./server:/server:ro] } }

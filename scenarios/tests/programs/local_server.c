@@ -1,5 +1,6 @@
 // `local_server serve PLACE` answers each connection with an HTTP response that names its peer.
 // `local_server ask PLACE` prints that name. PLACE is a port on 127.0.0.1, or a socket's path.
+// `local_server publish PORT` serves on all interfaces.
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +21,7 @@ int main(int argc, char **argv) {
         if (connect(fd, place, size) || write(fd, "?", 1) < 0 || read(fd, text, 511) <= 0) return 3;
         return puts(strrchr(text, '\n') + 1) < 0;
     }
+    if (!strcmp(argv[1], "publish")) inet.sin_addr.s_addr = INADDR_ANY;
     if (bind(fd, place, size) || listen(fd, 8)) return 4;
     for (;;) {
         struct sockaddr_in peer = {0};

@@ -51,6 +51,7 @@ fn container_trials() -> impl IntoIterator<Item = Trial> {
         containers::writes_before_time_0_are_durable_except_in_older_plans,
         containers::bind_mounts_keep_their_attributes_and_can_contain_volumes,
         containers::nodes_share_the_files_locks_and_sockets_of_a_volume,
+        containers::published_port_of_a_service_reaches_its_sidecar,
         containers::sidecar_and_health_check_reach_the_loopback_interface,
         images::repro_moves_and_packs_with_its_mounts,
         containers::restarted_server_needs_no_so_reuseaddr,

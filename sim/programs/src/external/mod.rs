@@ -37,6 +37,8 @@ pub(crate) fn recovery_limit(plan: &Plan) -> Option<Span> {
 #[derive(Default)]
 pub(crate) struct ExternalClient {
     routes: Vec<Route>,
+    /// Each sidecar with its service. Either may listen on a port that the service publishes.
+    sidecars: Vec<(NodeId, NodeId)>,
     timeout: Span,
     recovery: Option<Span>,
     planned_end: Time,
@@ -59,8 +61,15 @@ impl ExternalClient {
                 add(node, declared.port, declared.request.clone(), Origin::Declared);
             }
         }
+        let mut sidecars = Vec::new();
         for (kind, program) in &config.programs {
             for node in initial_nodes_of(kind, roster) {
+                if let Some(service) = &program.sidecar_of {
+                    sidecars.extend(initial_nodes_of(service, roster).next().map(|it| (node, it)));
+                    for port in config.programs.get(service).into_iter().flat_map(|it| &it.ports) {
+                        add(node, port.get(), Request::get("/"), Origin::Port);
+                    }
+                }
                 for (port, path) in request::find_health_paths(program) {
                     add(node, port, Request::get(&path), Origin::HealthCheck);
                 }
@@ -71,6 +80,7 @@ impl ExternalClient {
         }
         ExternalClient {
             routes,
+            sidecars,
             timeout: plan.checks.responds_within().unwrap_or(DEFAULT_TIMEOUT),
             recovery: recovery_limit(plan),
             planned_end: Time::ZERO + plan.scenario.duration,
@@ -93,10 +103,12 @@ impl ExternalClient {
         self.started_at.is_some_and(|at| at + DISCOVERY <= now)
     }
 
-    /// Returns true for a closed port, such as a debugger's, on a node that serves on another.
+    /// Returns true for a closed port, such as a debugger's, if its node or a sidecar serves on
+    /// another.
     fn is_unused_port(&self, route: &Route) -> bool {
-        route.is_closed_port()
-            && self.routes.iter().any(|other| other.node == route.node && other.has_worked())
+        let service = |node| self.sidecars.iter().find(|it| it.0 == node).map_or(node, |it| it.1);
+        let serves = |it: &Route| service(it.node) == service(route.node) && it.has_worked();
+        route.is_closed_port() && self.routes.iter().any(serves)
     }
 
     /// Returns true if the run must go on, because a route has neither recovered nor failed.

@@ -98,14 +98,17 @@ impl<'a> Availability<'a> {
     }
 
     /// Returns the fault that began last before the request `index` failed. One that began since
-    /// the previous request comes first, and one that only causes delays last.
+    /// the previous request comes first, above all one of the server itself. One that only causes
+    /// delays comes last.
     fn preceding_fault(&self, route: &Route, index: usize) -> Option<&Injection> {
         let (previous, failed) = (&route.samples[index.checked_sub(1)?], &route.samples[index]);
         self.faults_of(route).filter(|it| Some(it.at) <= failed.ended).max_by_key(|it| {
             let is_active = it.until.is_none_or(|end| previous.sent <= end);
             let is_delay = matches!(it.kind.as_str(), "stall" | "dns");
             let distance = it.at.as_nanos().abs_diff(failed.sent.as_nanos());
-            (!is_delay, is_active, it.at <= failed.sent, std::cmp::Reverse(distance))
+            let is_own =
+                previous.sent <= it.at && self.run.roster.find(&it.whom) == Some(route.node);
+            (!is_delay, is_active, it.at <= failed.sent, is_own, std::cmp::Reverse(distance))
         })
     }
 
