@@ -3,7 +3,7 @@
 
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/squall-ci
-PATH=$tools/rust/bin:$PATH$(printf ':%s' "$tools"/{actionlint,cargo-deny,go,shellcheck}/bin)
+PATH=$tools/rust/bin:$PATH$(printf ':%s' "$tools"/{actionlint,cargo-deny,go,lychee,mdbook,shellcheck}/bin)
 # A step may install a tool that hides another, so the shell must not cache the paths of commands.
 set +h
 
