@@ -8,6 +8,7 @@ use crate::api::host::Host;
 use crate::api::protocol::Protocol;
 use crate::base::digest::Digest;
 use crate::base::ids::Time;
+use crate::base::warning_codes::Waiver;
 use crate::config::plan::Plan;
 use crate::sim::BoundSeries;
 use crate::sim::{FinalChecks, Injection, PropertyStatus, ProtocolWarning, Sim, Stats, Violation};
@@ -102,6 +103,13 @@ impl Outcome {
         }
     }
 
+    /// Returns true if a false [assumption](crate::node::Context::assume) ended the run. Its
+    /// ending is then [`Ending::Passed`], although the checks at the end were skipped.
+    #[must_use]
+    pub fn is_discarded(&self) -> bool {
+        self.oversights.iter().any(|it| it.reason == Waiver::DiscardedRuns.name())
+    }
+
     /// Returns true if the violation was detected at a deadline or at the end of the run. Its event
     /// is then merely the latest one at that time, and the evidence is in the witnesses.
     #[must_use]
@@ -128,7 +136,7 @@ where
     if observer.reads() {
         notify_observer(sim, observer);
     }
-    let finished = sim.can_continue() || sim.failed_in_calm();
+    let finished = !sim.is_discarded() && (sim.can_continue() || sim.failed_in_calm());
     let checked = catch_unwind(AssertUnwindSafe(|| sim.run_final_checks(finished)));
     let verdict = checked.unwrap_or_else(|panic| {
         sim.record_panic(panic);

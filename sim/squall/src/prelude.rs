@@ -26,6 +26,7 @@ pub use squall_engine::protocol::{
     Boot, Change, Cluster, ConfigError, Links, Measure, NoClients, Reconfigured, Reply, ReplyOf,
     Request, RequestOf,
 };
+pub use squall_engine::scenario::Roster;
 pub use squall_engine::scenario::bound::Unit;
 pub use squall_engine::scenario::fault::Unsynced;
 pub use squall_engine::scenario::tables::{Consistency, Isolation, Latency, Nodes};
@@ -133,14 +134,6 @@ pub use squall_engine::node::Context;
 ///     fn node((): &(), _: Boot) -> Quiet {
 ///         Quiet
 ///     }
-///
-///     fn ask(_: Request<NoClients>, cluster: &Cluster<'_>) -> (NodeId, ()) {
-///         (cluster.any(), ())
-///     }
-///
-///     fn answer((): ()) -> Option<Reply<NoClients>> {
-///         None
-///     }
 /// }
 ///
 /// squall::check::<Silence>().scenario("[cluster]\nnodes = 3").seeds(0..10).holds();
@@ -166,10 +159,6 @@ pub use squall_engine::protocol::Protocol;
 /// #     fn node((): &(), boot: Boot) -> Server {
 /// #         Server { term: 1, leads: boot.id == NodeId::node(0) }
 /// #     }
-/// #     fn ask(_: Request<NoClients>, cluster: &Cluster<'_>) -> (NodeId, ()) {
-/// #         (cluster.any(), ())
-/// #     }
-/// #     fn answer((): ()) -> Option<Reply<NoClients>> { None }
 /// fn properties((): &()) -> Properties<Self> {
 ///     Properties::<Self>::none()
 ///         .always("one-leader", "At most one leader in a term.", |world, _| {

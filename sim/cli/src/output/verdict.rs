@@ -236,6 +236,9 @@ fn format_headline(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> 
         (Ending::Passed, _) if input.is_denied => {
             vec![format!("{}: {timing}", paint.failure(DENIED_VERDICT))]
         }
+        (Ending::Passed, _) if input.run.report.outcome.is_discarded() => {
+            vec![format!("{}: {timing}", paint.warning("discarded"))]
+        }
         (Ending::Passed, _) => match untested_reason(input.run) {
             Some(reason) => vec![format!("{}: {timing}; {reason}", paint.warning("passed"))],
             None => vec![format!("{}: {timing}", paint.success("passed"))],

@@ -5,6 +5,7 @@
 //! that the handler took.
 
 use crate::api::assertion::FailedAssertion;
+use crate::api::assumption::FalseAssumption;
 use crate::api::current::{self, RunContext, RunScope};
 use crate::api::decider::{Decider, SeededDecider};
 use crate::api::effect::{Effect, PlainEffect, StagedEffects};
@@ -228,7 +229,10 @@ impl<P: Protocol> Harness<P> {
             Err(panic) if panic.is::<TooManyEffects>() => {
                 panic!("a handler of {} exceeded the limit on effects", self.env.id)
             }
-            Err(panic) => resume_unwind(panic),
+            Err(panic) => match panic.downcast_ref() {
+                Some(FalseAssumption(name)) => panic!("the node's assumption `{name}` is false"),
+                None => resume_unwind(panic),
+            },
         }
         while let Some(offset) = self.staged.first().map(|timed| timed.offset) {
             let effect = self.staged.pop_front();

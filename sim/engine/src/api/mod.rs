@@ -2,6 +2,7 @@
 //! contexts, effects and events through which it acts.
 
 pub(crate) mod assertion;
+pub(crate) mod assumption;
 pub mod crash_points;
 pub mod current;
 pub mod decider;

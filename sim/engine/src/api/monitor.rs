@@ -84,6 +84,11 @@ pub trait World<P: Protocol> {
     fn node(&self, node: NodeId) -> Option<&P::Node>;
     /// Returns true if the node is up, whether at rest or busy.
     fn is_up(&self, node: NodeId) -> bool;
+    /// Returns true if the node has booted at least once. Such a node has crashed or stopped if it
+    /// is not up.
+    fn has_booted(&self, node: NodeId) -> bool {
+        self.is_up(node)
+    }
     /// Returns the current state of a node's disk.
     fn disk(&self, node: NodeId) -> &Disk;
 }
@@ -190,6 +195,7 @@ pub enum HistoryVerdict {
 }
 
 type HistoryCheckFn<P> = dyn FnOnce(&RunHistory<'_, P>, &mut Gauge) -> HistoryVerdict;
+pub(crate) type AssumptionFn<P> = dyn FnMut(&dyn World<P>, Moment);
 pub(crate) type MeasureFn<P> = dyn FnMut(&dyn World<P>, Moment, &mut Gauge);
 pub(crate) type FinalMeasureFn<P> = dyn FnOnce(&dyn World<P>, &HistoryOf<P>, &mut Gauge);
 
@@ -200,6 +206,7 @@ pub(crate) type ChangeFilterFn<P> = dyn FnMut(NodeId, Option<&<P as Protocol>::N
 /// A protocol's cluster-wide properties, and its monitors that record metrics.
 pub struct Properties<P: Protocol> {
     pub(crate) change_filter: Option<Box<ChangeFilterFn<P>>>,
+    pub(crate) assumptions: Vec<Box<AssumptionFn<P>>>,
     pub(crate) list: Vec<Property<P>>,
     pub(crate) measuring: Vec<Box<MeasureFn<P>>>,
     pub(crate) at_end: Vec<Box<FinalMeasureFn<P>>>,
@@ -219,6 +226,7 @@ impl<P: Protocol> Properties<P> {
     pub fn none() -> Properties<P> {
         Properties {
             change_filter: None,
+            assumptions: Vec::new(),
             list: Vec::new(),
             measuring: Vec::new(),
             at_end: Vec::new(),

@@ -26,6 +26,17 @@ impl NodeId {
         NodeId(index)
     }
 
+    /// Like [`NodeId::node`], for an index of the type that [`NodeId::index`] returns.
+    ///
+    /// # Panics
+    /// Panics if `index` does not fit in 31 bits.
+    #[must_use]
+    #[track_caller]
+    pub const fn from_index(index: usize) -> NodeId {
+        assert!(index < CLIENT_BIT as usize, "the index of a node is too large");
+        NodeId(index as u32)
+    }
+
     /// Returns the id of the client with this zero-based index (`c1` has index 0).
     #[inline]
     #[must_use]

@@ -5,7 +5,7 @@
 //! panic hook of `squall-explore` distinguishes the two with [`blame`].
 
 use std::cell::Cell;
-use std::panic::{AssertUnwindSafe, Location, catch_unwind};
+use std::panic::{AssertUnwindSafe, Location, catch_unwind, resume_unwind};
 
 /// The party responsible for a panic in squall's code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,6 +17,18 @@ pub enum Blame {
     Caller(&'static str),
     /// Squall's planner. The panic message includes the scenario and the seed.
     Planner,
+}
+
+/// The unwind payload for a mark or a measure that the protocol does not declare. The kernel finds
+/// that out after the handler has returned, so a panic would name a line of squall.
+pub(crate) struct Undeclared(pub(crate) String);
+
+impl Undeclared {
+    #[cold]
+    pub(crate) fn raise(name: &str, list: &str) -> ! {
+        let message = format!("the protocol does not declare `{name}` in {list}");
+        resume_unwind(Box::new(Undeclared(message)))
+    }
 }
 
 thread_local! {

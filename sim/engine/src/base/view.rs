@@ -53,11 +53,22 @@ impl View {
         self.role = Cow::Borrowed(role);
     }
 
-    /// Adds a named field to the view.
+    /// Adds a named field to the view. For a `Vec` or an `Option`, use [`View::debug_field`].
     pub fn field(&mut self, name: &'static str, value: impl fmt::Display) {
         if !self.is_role_only {
             self.push_field(Cow::Borrowed(name), value);
         }
+    }
+
+    /// Adds a field that has only [`Debug`](fmt::Debug), such as a `Vec`, an `Option` or a tuple.
+    ///
+    /// ```
+    /// let mut view = squall_engine::view::View::default();
+    /// view.debug_field("accepted", Some((3, vec![1, 2])));
+    /// assert_eq!(view.fields().next(), Some(("accepted", "Some((3, [1, 2]))")));
+    /// ```
+    pub fn debug_field(&mut self, name: &'static str, value: impl fmt::Debug) {
+        self.field(name, format_args!("{value:?}"));
     }
 
     /// Returns a view that keeps only the role, which is much cheaper to build.

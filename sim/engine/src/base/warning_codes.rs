@@ -220,6 +220,9 @@ warning_codes! {
     /// A real program read a certificate that is not yet valid on the run's date. Set
     /// `clocks.start`.
     FutureCertificate = "future-certificate", Warning;
+    /// A false `assume` ended a run without a verdict. This is only a warning unless more than half
+    /// of the runs were discarded.
+    DiscardedRuns = "discarded-runs", Vacuous;
 }
 
 impl Waiver {

@@ -79,6 +79,8 @@ pub(super) struct Core {
     pub(super) running: Option<NodeId>,
     pub(super) tracker: Option<Rc<dyn HandlerTracker>>,
     pub(super) overflow: Option<Overflow>,
+    /// The name of the assumption that has discarded the run.
+    pub(super) false_assumption: Option<&'static str>,
     pub(super) watch: PropertyTracker,
     pub(super) violation: Option<Violation>,
     /// Whether the violation is that of an end-of-run property or of a deadline.
@@ -130,6 +132,7 @@ impl Core {
             running: None,
             tracker: None,
             overflow: None,
+            false_assumption: None,
             watch: PropertyTracker::new(declared.marks),
             violation: None,
             detected_late: false,

@@ -5,6 +5,7 @@ use super::checks::cause::{Cause, UndecidedCheck};
 use super::checks::progress::ProbeResult;
 use super::core::Core;
 use super::{BoundSeries, Overflow, Progress, Sim};
+use crate::api::assumption::FalseAssumption;
 use crate::api::decider::Decider;
 use crate::api::event::Event;
 use crate::api::host::Host;
@@ -13,6 +14,7 @@ use crate::api::node_env::TooManyEffects;
 use crate::api::protocol::Protocol;
 use crate::base::handler_tracker::Callback;
 use crate::base::ids::Time;
+use crate::base::misuse::Undeclared;
 use crate::base::readable;
 use crate::config::scenario::protocol_info::PROGRESS;
 use crate::faults::storm::Storm;
@@ -38,6 +40,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
         self.core.restore_statistics();
         self.core.ledger.has_ended = true;
+        if self.is_discarded() {
+            self.core.enter_callback(Callback::Drop);
+            return FinalChecks::default();
+        }
         self.measure_at_end();
         if finished {
             self.check_calm();
@@ -81,6 +87,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// the cause is a check of the fault-free final phase.
     pub(crate) fn failed_in_calm(&self) -> bool {
         self.core.progress.is_checked && !self.core.extension.is_active()
+    }
+
+    pub(crate) fn is_discarded(&self) -> bool {
+        self.core.false_assumption.is_some()
     }
 
     /// Builds the outcome of a run that ended at `end`.
@@ -137,6 +147,14 @@ fn apply_probe_result(outcome: &mut Outcome, result: ProbeResult) {
 
 impl Core {
     fn record_panic(&mut self, panic: Box<dyn Any + Send>) {
+        if let Some(FalseAssumption(name)) = panic.downcast_ref() {
+            self.false_assumption = self.can_continue().then_some(*name);
+            return;
+        }
+        if let Some(Undeclared(message)) = panic.downcast_ref() {
+            let failure = PropertyFailure::new("panicked", format!("unknown name: {message}"));
+            return self.record_violation("panic", failure, self.last_event);
+        }
         if let Some(node) = self.running
             && panic.is::<TooManyEffects>()
         {

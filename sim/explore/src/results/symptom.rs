@@ -127,7 +127,7 @@ pub(crate) fn is_same_cause(stored: &str, current: &str) -> bool {
     is_stored(current)
         || current.rsplit_once(FUNCTION_SEPARATOR).is_some_and(|(before, _)| is_stored(before))
         || message_raised_in_squall(stored)
-            .is_some_and(|message| message_raised_in_squall(current) == Some(message))
+            .is_some_and(|message| message_raised_in_squall(current).unwrap_or(current) == message)
 }
 
 #[cfg(test)]
@@ -204,6 +204,7 @@ mod tests {
     fn cause_still_matches_after_a_file_of_squall_moves() {
         let stored = "divide by zero at sim/engine/src/units/mod.rs";
         assert!(is_same_cause(stored, "divide by zero at sim/engine/src/base/units/mod.rs:7:5"));
+        assert!(is_same_cause(stored, "divide by zero"));
         assert!(!is_same_cause(stored, "overflow at sim/engine/src/base/units/mod.rs:7:5"));
         assert!(!is_same_cause(stored, "divide by zero at src/lib.rs:7:5"));
         assert!(is_same_cause("full at src/a.rs", "full at src/a.rs:4:9"));

@@ -1,5 +1,6 @@
 //! Integration tests of the `squall` crate, compiled as a single binary.
 
+mod assumptions;
 mod backpressure;
 mod check;
 mod consistency;

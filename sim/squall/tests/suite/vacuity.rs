@@ -101,7 +101,7 @@ fn store_check(bug: &str, tables: &str) -> Check {
     check.set(&format!("config.bug={bug}")).set("workload.timeout=100ms")
 }
 
-fn panic_message(test: impl FnOnce()) -> String {
+pub(crate) fn panic_message(test: impl FnOnce()) -> String {
     let panic = catch_unwind(AssertUnwindSafe(test)).expect_err("the test fails");
     *panic.downcast::<String>().expect("the panic payload is a string")
 }

@@ -88,19 +88,23 @@ fn failing_test_lists_settings_changed_by_shrinking() {
 }
 
 #[test]
+fn undeclared_name_is_reported_without_a_line_of_squall() {
+    for (bug, list) in [("undeclared-mark", "MARKS"), ("undeclared-measure", "MEASURES")] {
+        let output = run_squall(&format!("run mirror/writes --seed 7 --set config.bug={bug}"));
+        assert_eq!(output.exit, 1, "{bug}: {}", output.err);
+        let want = format!("unknown name: the protocol does not declare `nowhere` in {list}");
+        assert!(output.out.contains(&want) && !output.out.contains(".rs"), "{}", output.out);
+    }
+}
+
+#[test]
 fn api_misuse_is_reported_as_violation_with_location() {
     for (bug, message, file) in [
-        (
-            "undeclared-mark",
-            "does not declare `nowhere` in MARKS",
-            "engine/src/sim/checks/monitors.rs",
-        ),
         (
             "undeclared-chance",
             "does not declare `nowhere` in CHANCES",
             "engine/src/api/fault_points.rs",
         ),
-        ("undeclared-measure", "`nowhere` in MEASURES", "engine/src/sim/stats/mod.rs"),
         ("division", "attempt to divide by zero", "engine/src/base/units/mod.rs"),
         ("no-runtime", "works in the tasks of a node alone", "squall/src/tasks/runtime.rs"),
     ] {

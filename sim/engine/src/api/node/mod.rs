@@ -341,6 +341,10 @@ impl<'a, N: Node> Context<'a, N> {
         }
     }
 
+    pub(super) fn has_failed_assertion(&self) -> bool {
+        self.env.failed_assertion.is_some()
+    }
+
     #[cold]
     fn fail_assertion(
         &mut self,

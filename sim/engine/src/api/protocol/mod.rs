@@ -27,6 +27,7 @@ use crate::config::scenario::bound::Unit;
 use crate::config::scenario::roster::Roster;
 use crate::config::scenario::tables::{Consistency, Isolation};
 use crate::env::network::NetworkModel;
+use no_clients::has_clients;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -140,11 +141,16 @@ pub trait Protocol: Sized + 'static {
     /// its disk persists and can be read in [`Node::on_start`].
     fn node(config: &Self::Config, boot: Boot) -> Self::Node;
 
-    /// Converts a client request to a message and chooses the node to send it to.
+    /// Converts a client request to a message and chooses the node to send it to. Required unless
+    /// the model is [`NoClients`].
     fn ask(
         request: Request<Self::Model>,
         cluster: &Cluster<'_>,
-    ) -> (NodeId, <Self::Node as Node>::Message);
+    ) -> (NodeId, <Self::Node as Node>::Message) {
+        const { assert!(!has_clients::<Self::Model>(), "a protocol with clients needs `fn ask`") }
+        let _ = (request, cluster);
+        unreachable!("a model without operations has no requests")
+    }
 
     /// Like [`Protocol::ask`], but with access to the configuration. The simulator calls this
     /// function; the default implementation ignores `config` and delegates to `ask`.
@@ -158,8 +164,12 @@ pub trait Protocol: Sized + 'static {
     }
 
     /// Extracts the reply from a message sent to a client. Returns `None` if the message is not a
-    /// reply.
-    fn answer(message: <Self::Node as Node>::Message) -> Option<Reply<Self::Model>>;
+    /// reply. Required unless the model is [`NoClients`].
+    fn answer(message: <Self::Node as Node>::Message) -> Option<Reply<Self::Model>> {
+        const { assert!(!has_clients::<Self::Model>(), "a protocol with clients needs `fn answer`") }
+        let _ = message;
+        None
+    }
 
     /// Returns a custom network model, for example one with Byzantine behaviour. The model makes
     /// the final delivery decision for every message. The default is `None`.

@@ -37,3 +37,7 @@ impl Generate for NoClients {
         unreachable!("`generate` is never called for a model without operation kinds")
     }
 }
+
+pub(super) const fn has_clients<M: Generate>() -> bool {
+    !M::KINDS.is_empty()
+}

@@ -55,7 +55,7 @@ struct BudgetFile {
     /// 1 for `programs` and `maelstrom`, otherwise 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     at_least: Option<u32>,
-    /// The kinds of node that `[chaos]` never targets. Their peers can still fail.
+    /// The nodes and kinds of node that `[chaos]` never targets. Their peers can still fail.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     spare: Vec<String>,
 }
@@ -169,9 +169,18 @@ impl Budget {
         self.spared_kinds().iter().any(|other| other == kind)
     }
 
-    pub(crate) fn spared_nodes(&self, roster: &Roster) -> Vec<NodeId> {
-        let kinds = roster.kinds().enumerate().filter(|(_, kind)| self.spares(kind));
-        kinds.flat_map(|(index, _)| roster.members(index)).collect()
+    /// Returns the nodes that the key `spare` lists by name or by kind.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn spared_nodes(&self, roster: &Roster) -> Vec<NodeId> {
+        let mut nodes = Vec::new();
+        for name in self.spared_kinds() {
+            match roster.members_of(&name) {
+                Some(members) => nodes.extend(members),
+                None => nodes.extend(roster.find(&name).filter(|id| !id.is_client())),
+            }
+        }
+        nodes
     }
 
     fn reserved_entry(&self) -> Option<&str> {

@@ -19,7 +19,7 @@ pub(crate) struct Capacity<'a> {
     total: u32,
     /// The affected nodes, each with the end time of its fault.
     held: Vec<(NodeId, Span)>,
-    /// Whether each node is affected or is reserved for step-triggered crashes, by node index.
+    /// Whether each node is affected, spared or reserved for step-triggered crashes, by node index.
     taken: Vec<bool>,
     /// The end time of an exclusive fault. No node can be acquired until then.
     exclusive_until: Option<Span>,
@@ -52,7 +52,8 @@ impl<'a> Capacity<'a> {
             Some(Nodes::Kinds(_)) | None => None,
         });
         let total = totals.min().unwrap_or(u32::MAX);
-        let taken = vec![false; roster.node_count() as usize];
+        let spared = budget.spared_nodes(roster);
+        let taken = roster.nodes().map(|node| spared.contains(&node)).collect();
         let has_floor = budget.at_least.is_some_and(|floor| floor > 0);
         Capacity {
             roster,
@@ -62,12 +63,15 @@ impl<'a> Capacity<'a> {
             taken,
             exclusive_until: None,
             has_floor,
-            spared: budget.spared_nodes(roster),
+            spared,
         }
     }
 
     /// Reserves budget for `node` for the whole fault phase. Returns false if no budget is left.
     pub(crate) fn reserve(&mut self, node: NodeId) -> bool {
+        if self.spared.contains(&node) {
+            return false;
+        }
         let Some(kind) = self.roster.kind_of(node) else { return false };
         let Some(left) = self.remaining[kind].checked_sub(1) else { return false };
         let Some(total) = self.total.checked_sub(1) else { return false };
@@ -134,6 +138,7 @@ impl<'a> Capacity<'a> {
         for (kind, count) in self.remaining.iter().enumerate() {
             let mut members: Vec<NodeId> = self.roster.members(kind).collect();
             stream.shuffle(&mut members);
+            members.retain(|node| !self.spared.contains(node));
             members.truncate(*count as usize);
             members.sort();
             minority.extend(members);

@@ -61,7 +61,7 @@ pub fn generate_faults(scenario: &Scenario, roster: &Roster, seed: u64) -> Vec<F
 /// phase.
 pub(crate) struct ChaosContext<'a> {
     pub(crate) roster: &'a Roster,
-    /// The nodes of the kinds in `budget.spare`.
+    /// The nodes in `budget.spare`.
     pub(crate) spared: Vec<NodeId>,
     budget: &'a Budget,
     pub(crate) seed: u64,

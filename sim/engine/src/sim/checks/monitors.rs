@@ -4,12 +4,13 @@ use super::progress::BlockedNodes;
 use crate::api::decider::Decider;
 use crate::api::host::Host;
 use crate::api::monitor::{
-    ChangeFilterFn, FinalMeasureFn, Gauge, HistoryVerdict, MeasureFn, MeasureUpdate, Moment,
-    Properties, Property, PropertyFailure, PropertyKind, PropertyMonitor, RunHistory, World,
+    AssumptionFn, ChangeFilterFn, FinalMeasureFn, Gauge, HistoryVerdict, MeasureFn, MeasureUpdate,
+    Moment, Properties, Property, PropertyFailure, PropertyKind, PropertyMonitor, RunHistory,
+    World,
 };
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, NodeId, Time};
-use crate::base::misuse::blame_protocol;
+use crate::base::misuse::{Undeclared, blame_protocol};
 use crate::base::readable;
 use crate::base::units::Span;
 use crate::config::scenario::protocol_info::PropertyInfo;
@@ -115,9 +116,7 @@ impl PropertyTracker {
 
     fn reach_mark(&mut self, name: &str, event: EventId) {
         let mark = self.marks.iter_mut().find(|(mark, _)| *mark == name);
-        let (_, reached) = mark.unwrap_or_else(|| {
-            blame_protocol(|| panic!("the protocol does not declare `{name}` in MARKS"))
-        });
+        let (_, reached) = mark.unwrap_or_else(|| Undeclared::raise(name, "MARKS"));
         reached.get_or_insert(event);
     }
 
@@ -253,6 +252,7 @@ pub(in crate::sim) struct Monitors<P: Protocol> {
     /// Change detector that decides whether the `always` and `sometimes` monitors need to run for
     /// an idle node.
     change_detector: Option<Box<ChangeFilterFn<P>>>,
+    assumptions: Vec<Box<AssumptionFn<P>>>,
     /// The enabled properties, in the same order as [`PropertyTracker::properties`].
     properties: Vec<Property<P>>,
     /// Index of the first `eventually` property. Properties at lower indices are skipped when a
@@ -267,8 +267,13 @@ pub(in crate::sim) struct Monitors<P: Protocol> {
 impl<P: Protocol> Monitors<P> {
     /// Creates the monitors for the properties that the plan's checks enable.
     pub(in crate::sim) fn new(properties: Properties<P>, core: &mut Core) -> Monitors<P> {
-        let Properties { change_filter: change_detector, list: mut properties, measuring, at_end } =
-            properties;
+        let Properties {
+            change_filter: change_detector,
+            assumptions,
+            list: mut properties,
+            measuring,
+            at_end,
+        } = properties;
         properties.retain(|property| {
             let at_end =
                 matches!(property.monitor, PropertyMonitor::AtEnd(_) | PropertyMonitor::History(_));
@@ -277,9 +282,21 @@ impl<P: Protocol> Monitors<P> {
         });
         let eventually = |property: &Property<P>| property.info.form == PropertyKind::Eventually;
         let first_eventually = properties.iter().position(eventually).unwrap_or(properties.len());
-        let any = !properties.is_empty() || !measuring.is_empty() || core.roles.is_enabled();
+        let any = !properties.is_empty()
+            || !assumptions.is_empty()
+            || !measuring.is_empty()
+            || core.roles.is_enabled();
         let gauge = Gauge::default();
-        Monitors { any, change_detector, properties, first_eventually, measuring, at_end, gauge }
+        Monitors {
+            any,
+            change_detector,
+            assumptions,
+            properties,
+            first_eventually,
+            measuring,
+            at_end,
+            gauge,
+        }
     }
 }
 
@@ -362,6 +379,10 @@ impl<P: Protocol, H: Host<P>> World<P> for Seen<'_, P, H> {
 
     fn is_up(&self, node: NodeId) -> bool {
         self.nodes.get(node.index()).is_some_and(|state| state.up)
+    }
+
+    fn has_booted(&self, node: NodeId) -> bool {
+        self.nodes.get(node.index()).is_some_and(|state| state.boots > 0)
     }
 
     fn disk(&self, node: NodeId) -> &Disk {
@@ -464,6 +485,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     fn check_properties(&mut self, moment: Moment, event: EventId, changed: bool) {
         let calm = self.core.is_calm();
         let world = seen!(self, event).at(moment);
+        for assumption in &mut self.monitors.assumptions {
+            assumption(&world, moment);
+        }
         self.core.watch.check_count += 1;
         let first = if changed { 0 } else { self.monitors.first_eventually };
         let mut failure = None;

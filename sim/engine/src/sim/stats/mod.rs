@@ -30,7 +30,7 @@ pub use windows::Tally;
 use crate::api::protocol::Measure;
 use crate::base::ids::Time;
 use crate::base::measure::Distribution;
-use crate::base::misuse::blame_protocol;
+use crate::base::misuse::Undeclared;
 use crate::config::derived::Quantity;
 use crate::config::scenario::bound::Unit;
 use serde::{Deserialize, Serialize};
@@ -168,9 +168,7 @@ impl Stats {
 
     fn measure_index(&self, measure: &str) -> usize {
         let found = self.measures.iter().position(|measure_stats| measure_stats.name == measure);
-        found.unwrap_or_else(|| {
-            blame_protocol(|| panic!("the protocol does not declare `{measure}` in MEASURES"))
-        })
+        found.unwrap_or_else(|| Undeclared::raise(measure, "MEASURES"))
     }
 
     /// Returns the number of operations that have ended, including those with an unknown outcome.

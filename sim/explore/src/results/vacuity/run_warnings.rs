@@ -56,7 +56,8 @@ impl Coverage {
         self.apply_allow_and_deny(warnings.unwrap_or_default())
     }
 
-    /// If several runs passed and none tested anything, returns their most frequent reason.
+    /// If several runs passed and none tested anything, or most were discarded, returns their most
+    /// frequent reason.
     pub(super) fn untested_gap(&self, all_passed: bool) -> Option<Gap> {
         let mut reasons = self.run_warnings();
         reasons.retain(is_untested);
@@ -66,7 +67,9 @@ impl Coverage {
             reasons.retain(|reason| reason.waiver != Some(Waiver::NoPackets));
         }
         let untested_runs: u64 = reasons.iter().filter_map(|reason| reason.runs).sum();
-        if !all_passed || self.runs < 2 || untested_runs < self.runs {
+        let is_discarding = reasons.iter().any(|it| it.waiver == Some(Waiver::DiscardedRuns));
+        let min_untested = if is_discarding { self.runs / 2 + 1 } else { self.runs };
+        if !all_passed || self.runs < 2 || untested_runs < min_untested {
             return None;
         }
         let Gap { waiver, problem, runs, .. } = reasons.into_iter().max_by_key(|it| it.runs)?;
@@ -75,11 +78,12 @@ impl Coverage {
             Waiver::NoSuccessfulRequests => "a request succeeded",
             Waiver::NoFinishedDrivers => "a driver finished",
             Waiver::FailsWithoutFaults => "a pass without faults",
+            Waiver::DiscardedRuns => "the assumptions held",
             other => other.name(),
         };
         let mut gap =
             Gap { runs, total_runs: self.runs, ..Gap::new(waiver?, true, label, problem) };
-        if runs < Some(self.runs) {
+        if runs < Some(untested_runs) {
             gap.problem += "; the other runs tested nothing either";
         }
         Some(gap)

@@ -82,10 +82,10 @@ pub(super) fn replace_by_even_stalls(
 
 /// Returns true if the threads of any server now stall.
 fn enable_stalls(subject: &dyn Subject, plan: &mut Plan, roster: &Roster, stalls: Stalls) -> bool {
-    let mut is_enabled = false;
+    let (mut is_enabled, spared) = (false, plan.budget.spared_nodes(roster));
     for kind in roster.kinds() {
         let mut nodes = roster.members_of(kind).into_iter().flatten();
-        if !plan.budget.spares(kind) && !nodes.any(|node| roster.is_client_program(node)) {
+        if !nodes.any(|node| spared.contains(&node) || roster.is_client_program(node)) {
             is_enabled |= subject.enable_stalls(plan, kind, stalls);
         }
     }

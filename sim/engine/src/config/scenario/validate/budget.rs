@@ -16,8 +16,10 @@ impl Validator<'_> {
     pub(super) fn validate_budget(&self) -> Result<(), ScenarioError> {
         let known: Vec<&str> = self.roster.kinds().collect();
         for kind in self.scenario.budget.spared_kinds() {
-            if !known.contains(&kind.as_str()) {
-                let message = format!("the cluster has no node kind `{kind}`");
+            // Shrinking may have removed a spared node from a plan.
+            let is_node = self.is_plan || self.roster.find(&kind).is_some_and(|id| !id.is_client());
+            if !is_node && !known.contains(&kind.as_str()) {
+                let message = format!("the cluster has no node or node kind `{kind}`");
                 return self.unknown_name_error(&steps!["budget", "spare"], message, &kind, &known);
             }
         }

@@ -41,6 +41,7 @@ impl Core {
             |it: &Violation| self.extension.is_active() || it.property == PANIC.name;
         !self.progress.suspects.is_empty()
             && self.overflow.is_none()
+            && self.false_assumption.is_none()
             && !self.violation.as_ref().is_some_and(has_precedence)
     }
 
