@@ -47,7 +47,8 @@ fn help_by_command() -> BTreeMap<String, String> {
     let here = Path::new(".");
     let help_of = |name: &str| {
         let own = run_squall(here, &["help", name]);
-        let nested = listed_commands(&own).filter(|nested| *nested != "help");
+        let (_, list) = own.split_once("Commands:\n").unwrap_or_default();
+        let nested = listed_commands(list).filter(|nested| *nested != "help");
         let nested: String =
             nested.map(|nested| run_squall(here, &[name, nested, "--help"])).collect();
         (name.to_string(), own + &nested)
@@ -56,8 +57,8 @@ fn help_by_command() -> BTreeMap<String, String> {
 }
 
 fn listed_commands(help: &str) -> impl Iterator<Item = &str> {
-    let (_, list) = help.split_once("Commands:\n").unwrap_or_default();
-    let entries = list.lines().take_while(|line| !line.is_empty());
+    let list = help.lines().take_while(|line| *line != "Options:");
+    let entries = list.filter(|line| line.starts_with("  "));
     // Deeper lines continue a description.
     entries.filter(|line| !line.starts_with("   ")).filter_map(|it| it.split_whitespace().next())
 }

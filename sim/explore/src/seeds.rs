@@ -32,6 +32,11 @@ pub fn parse_range(text: &str) -> Result<RangeInclusive<u64>, String> {
         let (low, high) = (parse_seed(low)?, parse_seed(high)?);
         return if low <= high { Ok(low..=high) } else { Err(backwards()) };
     }
+    if let Some((low, high)) = text.split_once(['-', ':'])
+        && parse_seed(low).and(parse_seed(high)).is_ok()
+    {
+        return Err(format!("invalid range; did you mean `{low}..={high}`?"));
+    }
     let (low, high) = match text.split_once("..") {
         Some((low, high)) => (parse_seed(low)?, parse_seed(high)?),
         None => (0, parse_seed(text)?),

@@ -60,6 +60,10 @@ pub(crate) fn print_guide(name: Option<&str>, console: &mut Console<'_>) -> Resu
     Ok(Exit::Fine)
 }
 
+pub(crate) fn has_page(name: &str) -> bool {
+    find_page(name).is_some()
+}
+
 fn find_page(name: &str) -> Option<&'static GuidePage> {
     PAGES.iter().find(|page| page.name == name || page.aliases.contains(&name))
 }

@@ -3,7 +3,7 @@
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
-use crate::ops::inputs::{match_scenario_names, parse_catalogue_scenario};
+use crate::ops::inputs::{match_scenario_names, parse_catalogue_scenario, unknown_protocol_error};
 use crate::output::formatting::shell_quote;
 use crate::output::json::VERSION;
 use glob::Pattern;
@@ -13,7 +13,8 @@ use squall_engine::scenario::tables::ScenarioHeader;
 /// Arguments of `squall list`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ListArgs {
-    /// List only the scenarios of this protocol, with this prefix, or that match this pattern.
+    /// List only the scenarios of this protocol, with this prefix, or that match this pattern. On
+    /// a terminal, the default is an overview of the protocols, and `all` lists every scenario.
     #[arg(value_name = "PROTOCOL|PREFIX|GLOB")]
     pattern: Option<String>,
     /// Print JSON: one object per line for each scenario.
@@ -26,6 +27,13 @@ pub(crate) fn list(
     options: &ListArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
+    if options.pattern.is_none()
+        && console.out_is_terminal
+        && !options.json
+        && catalogue.subjects().count() > 1
+    {
+        return print_overview(catalogue, console);
+    }
     let names = match options.pattern.as_deref() {
         None | Some("all") => match_scenario_names(catalogue, "all")?,
         Some(pattern) if pattern.contains(['*', '?', '[']) => {
@@ -60,6 +68,27 @@ pub(crate) fn list(
     Ok(Exit::Fine)
 }
 
+/// Prints one line for each protocol that has scenarios.
+fn print_overview(catalogue: &Catalogue, console: &mut Console<'_>) -> Result<Exit, CliError> {
+    let mut protocols = Vec::new();
+    for (name, text) in catalogue.scenarios() {
+        protocols.push(parse_catalogue_scenario(name, text)?.protocol()?.to_string());
+    }
+    let width = catalogue.subjects().map(|(name, _)| name.len()).max().unwrap_or(0);
+    for (name, subject) in catalogue.subjects() {
+        let count = protocols.iter().filter(|it| *it == name).count();
+        if count > 0 {
+            let name = console.paint.bold(&format!("{name:<width$}"));
+            let about = console.paint.wrap_message(subject.about(), width + 6).join("\n");
+            console.print_line(&format!("{name} {count:>3}  {}", about.trim_start()))?;
+        }
+    }
+    let list = format!("{} list", console.program);
+    let total = protocols.len();
+    console.print_line(&format!("\n{total} scenarios: see `{list} PROTOCOL` or `{list} all`."))?;
+    Ok(Exit::Fine)
+}
+
 /// Selects the scenarios with this name, directory or protocol. If there are none, selects those
 /// that start with `name`, or else those that have it as a part, such as `bugs`.
 fn select_by_name(catalogue: &Catalogue, name: &str) -> Result<Vec<&'static str>, CliError> {
@@ -84,7 +113,8 @@ fn select_by_name(catalogue: &Catalogue, name: &str) -> Result<Vec<&'static str>
         None if is_protocol => {
             Err(CliError::Usage(format!("this program has no scenarios of the protocol `{name}`")))
         }
-        None => match_scenario_names(catalogue, name),
+        None if name.contains('/') => match_scenario_names(catalogue, name),
+        None => Err(CliError::Usage(unknown_protocol_error(catalogue, name))),
     }
 }
 

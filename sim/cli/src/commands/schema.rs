@@ -3,7 +3,7 @@
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
-use crate::ops::inputs::suggest_names;
+use crate::ops::inputs::unknown_protocol_error;
 use squall_engine::scenario::schema;
 use squall_explore::repro::Repro;
 
@@ -35,14 +35,4 @@ pub(crate) fn print_schema(
     let text = serde_json::to_string_pretty(&schema).expect("a schema is serializable");
     console.print_line(&text)?;
     Ok(Exit::Fine)
-}
-
-fn unknown_protocol_error(catalogue: &Catalogue, name: &str) -> String {
-    let message = format!("no protocol named `{name}`");
-    let known: Vec<&str> = catalogue.subjects().map(|(name, _)| name).collect();
-    let suggestions = suggest_names(name, &known);
-    match suggestions.is_empty() {
-        true => format!("{message}; the protocols are {}", known.join(", ")),
-        false => format!("{message}; did you mean {}?", suggestions.join(" or ")),
-    }
 }

@@ -8,10 +8,10 @@ use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::host::node_names;
-use crate::output::formatting::shell_quote_path;
+use crate::output::formatting::{shell_quote, shell_quote_path};
 use glob::{MatchOptions, Pattern};
 use squall_engine::scenario::error::closest_match;
-use squall_engine::scenario::{Document, ScenarioError};
+use squall_engine::scenario::{Document, ScenarioError, schema};
 use squall_engine::subject::{Planner, Subject};
 use squall_engine::units::Span;
 use squall_explore::seeds;
@@ -123,7 +123,29 @@ fn build_planner<'a>(
     for assignment in sets {
         document.set(assignment)?;
     }
-    Planner::new(find_subject(catalogue, &document)?, document)
+    Planner::new(find_subject(catalogue, &document)?, document).map_err(|mut error| {
+        for (key, value) in sets.iter().filter_map(|it| it.split_once('=')) {
+            if error.name == format!("--set {key}")
+                && let Some(path) = find_scenario_key(key)
+            {
+                let meant = shell_quote(&format!("{path}={value}"));
+                error.help = Some(format!("did you mean `--set {meant}`?"));
+            }
+        }
+        error
+    })
+}
+
+/// Returns the path of a key that is given without its table, if only one table has that key.
+pub(crate) fn find_scenario_key(key: &str) -> Option<String> {
+    let root = schema::schema::<serde_json::Value>().to_value();
+    let tables = root["properties"].as_object().filter(|tables| !tables.contains_key(key))?;
+    let mut paths = tables.iter().filter_map(|(name, table)| {
+        let reference = table["$ref"].as_str().or(table["allOf"][0]["$ref"].as_str())?;
+        let keys = &root.pointer(reference.strip_prefix('#')?)?["properties"];
+        keys.get(key).map(|_| format!("{name}.{key}"))
+    });
+    paths.next().xor(paths.next())
 }
 
 /// The hint shown when a scenario needs a protocol that this binary does not include.
@@ -175,6 +197,11 @@ fn load_compose_project(
     path: &str,
     console: &mut Console<'_>,
 ) -> Result<LoadedScenario, CliError> {
+    if !Path::new(path).exists()
+        && let Some(meant) = find_meant_file(path).filter(|meant| meant != path)
+    {
+        return Err(CliError::Usage(format!("{path}: no such file; did you mean `{meant}`?")));
+    }
     let translate = |runtime| compose::translate(Path::new(path), runtime, console.environment);
     let mut project = translate(Runtime::Images)?;
     let mut document = Document::parse(path, &project.text)?;
@@ -255,6 +282,16 @@ pub(crate) fn match_scenario_names(
     Ok(found)
 }
 
+pub(crate) fn unknown_protocol_error(catalogue: &Catalogue, name: &str) -> String {
+    let message = format!("no protocol named `{name}`");
+    let known: Vec<&str> = catalogue.subjects().map(|(name, _)| name).collect();
+    let suggestions = suggest_names(name, &known);
+    match suggestions.is_empty() {
+        true => format!("{message}; the protocols are {}", known.join(", ")),
+        false => format!("{message}; did you mean {}?", suggestions.join(" or ")),
+    }
+}
+
 fn unknown_scenario_error(catalogue: &Catalogue, name: &str) -> String {
     let message = format!("no scenario named `{name}`");
     if catalogue.scenarios().any(|(other, _)| other.starts_with(&format!("{name}/"))) {
@@ -267,12 +304,27 @@ fn unknown_scenario_error(catalogue: &Catalogue, name: &str) -> String {
     if Path::new(name).exists() {
         return format!("{message}; for the file, write `./{name}`");
     }
+    if parse_seed(name).is_ok() {
+        return format!("{message}; did you mean `--seed {name}`?");
+    }
+    if let Some(file) = find_meant_file(name) {
+        return format!("{message}; did you mean `{file}`?");
+    }
     let names: Vec<&str> = catalogue.scenarios().map(|(name, _)| name).collect();
     let suggestions = suggest_names(name, &names);
     match suggestions.is_empty() {
         true => format!("{message}; see `squall list`"),
         false => format!("{message}; did you mean {}?", suggestions.join(" or ")),
     }
+}
+
+/// Corrects a file name whose extension is missing or misspelt.
+fn find_meant_file(name: &str) -> Option<String> {
+    const EXTENSIONS: [&str; 4] = ["toml", "yaml", "yml", "json"];
+    let path = Path::new(name);
+    let existing = EXTENSIONS.into_iter().find(|it| path.with_extension(it).is_file());
+    let extension = existing.or_else(|| closest_match(path.extension()?.to_str()?, EXTENSIONS))?;
+    Some(path.with_extension(extension).display().to_string())
 }
 
 /// Returns up to three names similar to `input`, each in backticks.

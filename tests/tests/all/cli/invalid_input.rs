@@ -24,6 +24,29 @@ fn assert_scenario_error(name: &str, from: &str, to: &str, want: &str) {
 }
 
 #[test]
+fn common_mistakes_get_the_command_that_was_meant() {
+    for (mistake, meant) in [
+        ("rnu", "`squall run`"),
+        ("test", "`squall exec COMMAND`"),
+        ("version", "`squall --version`"),
+        ("storm.toml", "`squall run storm.toml`"),
+        ("help faults", "`squall help guide faults`"),
+        ("list paxos", "the protocols are "),
+        ("run office/quiet 42", "`--seed 42`"),
+        ("shrink office/quiet 42", "`--seed 42`"),
+        ("run storm.tml", "`storm.toml`"),
+        ("run compose.YAML", "`compose.yaml`"),
+        ("run office/quiet --set nodes=3", "`--set cluster.nodes=3`"),
+        ("run office/quiet --nodes 3", "`--set cluster.nodes=3`"),
+        ("run office/quiet --duration=5s", "`--set scenario.duration=5s`"),
+        ("run office/quiet --seeds 1-10", "`1..=10`"),
+    ] {
+        let output = run_squall(mistake);
+        assert!(output.exit == 2 && output.err.contains(meant), "{mistake}: {}", output.err);
+    }
+}
+
+#[test]
 fn unknown_name_suggests_closest_match() {
     assert_usage_error(
         "run office/quite",
@@ -48,7 +71,7 @@ fn unknown_name_suggests_closest_match() {
     assert_usage_error("describe offce", "squall: nothing named `offce`; did you mean `office`?");
     assert_usage_error("describe fault", "squall: nothing named `fault`; did you mean `faults`?");
     assert_usage_error("schema ofice", "squall: no protocol named `ofice`; did you mean `office`?");
-    assert_usage_error("list ofice", "squall: no scenario named `ofice`; see `squall list`");
+    assert_usage_error("list ofice", "squall: no protocol named `ofice`; did you mean `office`?");
     assert_usage_error(
         "man rn",
         "squall: no command named `rn`; the commands are new, run, exec, shrink, explain, replay, \

@@ -80,6 +80,7 @@ pub(crate) struct Kind {
 }
 
 pub(crate) fn is_compose_file(path: &str) -> bool {
+    let path = path.to_ascii_lowercase();
     path.ends_with(".yaml") || path.ends_with(".yml")
 }
 

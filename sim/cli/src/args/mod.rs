@@ -1,6 +1,9 @@
 //! The list of commands and the parsing of the command line. Each command defines its own
 //! arguments in [`crate::commands`].
 
+mod help;
+mod mistakes;
+
 use crate::commands::bench::BenchArgs;
 use crate::commands::check::CheckArgs;
 use crate::commands::completions::CompletionsArgs;
@@ -28,7 +31,7 @@ use crate::host::exit::CliError;
 use crate::output::program_logs::{CLIENT_ERROR_TARGET, OUTPUT_TARGET};
 use clap::builder::PossibleValuesParser;
 use clap::error::ErrorKind;
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use squall_engine::logs::LogFilter;
 use squall_explore::log_filter;
 use std::ffi::OsString;
@@ -220,6 +223,9 @@ const MAELSTROM_HELP: [&[&str]; 3] =
 pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> ParsedArgs {
     let args: Vec<OsString> = args.into_iter().collect();
     let rest = args.get(1..).unwrap_or_default();
+    if rest.is_empty() {
+        return ParsedArgs::MissingCommand(help::INTRODUCTION.to_string());
+    }
     let rest = rest.strip_prefix(&[OsString::from("help")]).unwrap_or(rest);
     if let [guide, page @ ..] = rest
         && (guide == "guide" && page.len() < 2)
@@ -227,7 +233,8 @@ pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> ParsedArgs {
         let page = page.first().map(|page| page.to_string_lossy().into_owned());
         return ParsedArgs::Guide(page.filter(|page| !page.starts_with('-')));
     }
-    let error = match Cli::try_parse_from(&args) {
+    let matches = clap_command().try_get_matches_from(&args);
+    let error = match matches.and_then(|mut it| Cli::from_arg_matches_mut(&mut it)) {
         Ok(cli) => return ParsedArgs::Command(cli.color, Box::new(cli.command.lower_requests())),
         Err(error) => error,
     };
@@ -246,12 +253,14 @@ pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> ParsedArgs {
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             ParsedArgs::MissingCommand(error.to_string())
         }
-        _ => ParsedArgs::Invalid(condense_error(&error.to_string())),
+        _ => ParsedArgs::Invalid(
+            mistakes::explain(&error, &args).unwrap_or_else(|| condense_error(&error.to_string())),
+        ),
     }
 }
 
 pub(crate) fn clap_command() -> clap::Command {
-    Cli::command()
+    help::group_commands(Cli::command().mut_subcommands(help::add_examples))
 }
 
 /// A subcommand name, an argument id, and the values to offer as completions for that argument.
@@ -295,6 +304,16 @@ mod tests {
             let name = subcommand.get_name();
             help_text(&format!("squall {path} help {name}"));
             assert_help_works(subcommand, &format!("{path} {name}"));
+        }
+    }
+
+    #[test]
+    fn examples_are_valid_and_shown() {
+        for example in help::EXAMPLES {
+            let line = format!("squall {example}");
+            let parsed = parse(line.split(' ').map(OsString::from));
+            assert!(matches!(parsed, ParsedArgs::Command(..)), "{line}");
+            assert!(help_text(&format!("{line} --help")).contains(&line), "{line}");
         }
     }
 
