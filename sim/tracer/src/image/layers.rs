@@ -15,6 +15,7 @@ use std::io::{self, BufReader, ErrorKind, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Component, Path, PathBuf};
+use std::time::Duration;
 use tar::EntryType;
 
 const WHITEOUT_PREFIX: &[u8] = b".wh.";
@@ -61,7 +62,7 @@ struct Entry {
     mode: u32,
     uid: u32,
     gid: u32,
-    modified: u64,
+    modified: Duration,
     /// The last layer that has this entry, or an entry below it.
     layer: usize,
 }
@@ -164,10 +165,12 @@ impl Tree<'_> {
                 return Ok(());
             }
         };
+        let nanos = if self.keeps_times { read_nanoseconds(entry).unwrap_or(0) } else { 0 };
         let header = entry.header();
+        let modified = Duration::new(header.mtime()?, nanos);
         let id = |id: u64| u32::try_from(id).or_else(|_| invalid("its owner is out of range"));
         let (mode, uid, gid) = (header.mode()? & 0o7777, id(header.uid()?)?, id(header.gid()?)?);
-        self.insert(path, Entry { kind, mode, uid, gid, modified: header.mtime()?, layer: 0 })
+        self.insert(path, Entry { kind, mode, uid, gid, modified, layer: 0 })
     }
 
     fn count_entry(&mut self) -> io::Result<()> {
@@ -223,7 +226,14 @@ impl Tree<'_> {
                 None => {
                     self.count_entry()?;
                     let (kind, layer) = (Kind::Directory, self.layer);
-                    let entry = Entry { kind, mode: 0o755, uid: 0, gid: 0, modified: 0, layer };
+                    let entry = Entry {
+                        kind,
+                        mode: 0o755,
+                        uid: 0,
+                        gid: 0,
+                        modified: Duration::ZERO,
+                        layer,
+                    };
                     self.entries.insert(path.to_owned(), entry);
                 }
             }
@@ -258,7 +268,10 @@ impl Tree<'_> {
             let is_kept = self.keeps_times
                 || UNCLAMPED_EXTENSIONS.iter().any(|it| path.extension() == Some(it.as_ref()));
             let latest = if is_kept { STORABLE_SECONDS } else { LATEST_SECONDS };
-            let time = Timespec { tv_sec: entry.modified.min(latest) as i64, tv_nsec: 0 };
+            let time = Timespec {
+                tv_sec: entry.modified.as_secs().min(latest) as i64,
+                tv_nsec: entry.modified.subsec_nanos().into(),
+            };
             let times = Timestamps { last_access: time, last_modification: time };
             rustix::fs::utimensat(CWD, root.join(path), &times, AtFlags::SYMLINK_NOFOLLOW)?;
         }
@@ -278,4 +291,10 @@ impl Tree<'_> {
         };
         fs::set_permissions(path, Permissions::from_mode(mode))
     }
+}
+
+/// Returns the fraction of an entry's modification time, which `squall pack` gives nine digits.
+fn read_nanoseconds(entry: &mut tar::Entry<'_, &mut dyn Read>) -> Option<u32> {
+    let time = entry.pax_extensions().ok()??.flatten().find(|it| it.key() == Ok("mtime"))?;
+    time.value().ok()?.split_once('.')?.1.get(..9)?.parse().ok()
 }

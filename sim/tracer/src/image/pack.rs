@@ -166,6 +166,8 @@ impl Layer {
             }
             let mut header = new_header(0, mode, owner);
             header.set_mtime(metadata.mtime().max(0) as u64);
+            let time = format!("{}.{:09}", metadata.mtime(), metadata.mtime_nsec());
+            layer.append_pax_extensions([("mtime", time.as_bytes())])?;
             if metadata.is_symlink() {
                 header.set_entry_type(EntryType::Symlink);
                 layer.append_link(&mut header, &path, source.read_link()?)?;

@@ -202,8 +202,7 @@ impl Storage {
     /// systems keep their modification time, since caches such as `.pyc` files depend on it.
     pub(crate) fn virtual_times(&mut self, key: FileKey, host_modified: i128) -> Times {
         if self.identities.devices.get(&key.device).is_some_and(|device| device.is_persistent) {
-            // An archive stores whole seconds.
-            return Times::all(host_modified - host_modified % 1_000_000_000);
+            return Times::all(host_modified);
         }
         // The times in an unpacked image are whole seconds, unlike those from the host's clock.
         if self.is_image(key.device) && host_modified % 1_000_000_000 == 0 {

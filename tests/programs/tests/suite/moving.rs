@@ -126,7 +126,8 @@ fn archive_has_only_used_files_and_works_in_every_command() {
     let private = private.path().display();
     fs::write(format!("{private}/key"), "secret").unwrap();
     let script = format!(
-        "mkdir {private}; : >{private}/key; cat settings; cd ${{0%/*}}; echo *; cat link; sleep 1; exit 3"
+        "mkdir {private}; : >{private}/key; cat settings; cd ${{0%/*}}; echo *; \
+         cat link; date -r data +%N; sleep 1; exit 3"
     );
     for (name, text) in [("server.sh", &*script), ("settings", "a"), ("data", "b"), ("unread", "c")]
     {
