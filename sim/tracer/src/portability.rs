@@ -32,6 +32,8 @@ pub struct Archive {
     pub mounted: Vec<PathBuf>,
     /// The directory of each entry of `[config.needs]`.
     pub needs: Vec<(String, PathBuf)>,
+    /// The inherited environment variables, if the run depends on any.
+    pub variables: Vec<(String, String)>,
     /// The directories that stand in for the user's `PATH`.
     pub search_path: Vec<PathBuf>,
     /// The name and the cache directory of each image and bind mount. In the file, a tag takes the

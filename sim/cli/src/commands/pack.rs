@@ -66,6 +66,7 @@ pub(crate) fn pack(
     let mut executor = Executor::new(subject, console.clock, create_hang_watchdog(timeout));
     let (mut output, mut replayed_output) = (OutputHash::default(), OutputHash::default());
     let listing = portability.pack(&stored.plan, &partial.0, &mut |plan| {
+        output = OutputHash::default();
         let recorded = record(&mut executor, &stored, plan, &trace.0, &mut output);
         let recorded = recorded.map_err(|error| PlanError(format!("{path}: {error}")))?;
         Ok((recorded.to_json(), trace.0.clone()))
@@ -81,6 +82,11 @@ pub(crate) fn pack(
              `squall run --check-determinism` shows whether the repro itself repeats"
         ));
         return Ok(Exit::Nondeterministic);
+    }
+    if stored.digest.is_some() && stored.digest != packed.digest {
+        console.eprint_line(&format!(
+            "squall: warning: {path}: its run has changed; the new one is packed"
+        ));
     }
     let archive = format!("{stem}{}", repro_file::ARCHIVE_EXTENSION);
     fs::rename(&partial.0, &archive)

@@ -3,6 +3,7 @@
 use super::Supervisor;
 use crate::config::Program;
 use crate::host::Run;
+use crate::subject::packing::inherited;
 use crate::{copy, image, placeholders, project};
 use squall::engine::units::Bytes;
 use squall::prelude::{NodeId, Ratio, Span};
@@ -17,12 +18,6 @@ const STARTUP_MAX_STALL: Span = Span::micros(1);
 
 /// A stalled thread keeps its processor of Go's runtime, so the other goroutines need more.
 const CPUS_WITH_SYNC_STALLS: u32 = 8;
-
-/// Returns the variables of `inherit` that this process has, with their values.
-#[expect(clippy::disallowed_methods, reason = "a plan must not store values that may be secret")]
-fn inherited(program: &Program) -> impl Iterator<Item = (String, String)> {
-    program.inherit.iter().filter_map(|name| Some((name.clone(), std::env::var(name).ok()?)))
-}
 
 /// Builds a tracer command from `words` and the environment of `program`, with placeholders
 /// expanded for `node`.

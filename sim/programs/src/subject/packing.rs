@@ -12,13 +12,24 @@ use squall_tracer::Tracer;
 use squall_tracer::image::HostCopy;
 use squall_tracer::ipc::{Request, Settings};
 use squall_tracer::portability::{Extent, PackRequest, UsedFile};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 thread_local! {
     /// The files that this thread's runs have used, while it records them.
     static USED: RefCell<Option<BTreeSet<UsedFile>>> = const { RefCell::new(None) };
+    static HIDES_ENVIRONMENT: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Returns the variables of `inherit` with their values. An archive never gets this process's.
+#[expect(clippy::disallowed_methods, reason = "a plan must not store values that may be secret")]
+pub(crate) fn inherited(program: &Program) -> impl Iterator<Item = (String, String)> {
+    let names = if HIDES_ENVIRONMENT.get() { &[] } else { &program.inherit[..] };
+    names.iter().filter_map(|name| match project::archive() {
+        Some(archive) => archive.variables.iter().find(|it| it.0 == *name).cloned(),
+        None => Some((name.clone(), std::env::var(name).ok()?)),
+    })
 }
 
 pub(crate) fn is_recording() -> bool {
@@ -39,6 +50,15 @@ struct Contents {
 }
 
 impl Contents {
+    /// Replaces the repro, the trace and the used files by those of a new run.
+    fn record(&mut self, plan: &Plan, run: &mut RecordFn<'_>) -> Result<(), PlanError> {
+        USED.set(Some(BTreeSet::new()));
+        let recorded = run(plan);
+        self.request.files = USED.take().into_iter().flatten().collect();
+        (self.request.repro, self.request.trace) = recorded?;
+        Ok(())
+    }
+
     fn add_host_file(&mut self, path: &str, extent: Extent) {
         let path = project::real_path(path).into();
         self.request.files.push(UsedFile { origin: None, path, extent });
@@ -113,11 +133,24 @@ pub(super) fn pack(
     archive: &Path,
     run: &mut RecordFn<'_>,
 ) -> Result<Vec<String>, PlanError> {
-    USED.set(Some(BTreeSet::new()));
-    let recorded = run(plan);
     let mut contents = Contents::default();
-    contents.request.files.extend(USED.take().unwrap_or_default());
-    (contents.request.repro, contents.request.trace) = recorded?;
+    contents.record(plan, run)?;
+    let variables: Vec<_> =
+        configs.iter().flat_map(|it| it.programs.values()).flat_map(inherited).collect();
+    // An environment often has secrets, so it is left out unless that changes the run.
+    if !variables.is_empty() {
+        let expected = contents.request.repro.clone();
+        HIDES_ENVIRONMENT.set(true);
+        let is_same = contents.record(plan, run).is_ok() && contents.request.repro == expected;
+        HIDES_ENVIRONMENT.set(false);
+        if !is_same {
+            contents.record(plan, run)?;
+            contents
+                .settings
+                .extend(variables.iter().map(|it| format!("variable {} of the host", it.0)));
+            contents.request.index.variables = variables;
+        }
+    }
     contents.add_host_file(project::PLACE, Extent::Name);
     configs.iter().try_for_each(|config| contents.add_config(config, split))?;
     let Contents { request: mut pack, mounts, settings: mut lines } = contents;

@@ -59,6 +59,9 @@ impl Node {
         self.response.used_files.extend(self.volumes.mounted_imports());
         let boot = self.boot.clone();
         let Some(container) = &boot.container else {
+            if let Some(path) = &boot.working_dir {
+                self.record_path(path.as_ref(), Extent::Name);
+            }
             for path in crate::sandbox::REPLACED_FILES {
                 self.record_entry(path.as_ref(), Extent::Name);
             }

@@ -311,8 +311,10 @@ impl Volumes {
         }
         let mut source = Path::new("/").join(path);
         let is_mounted = |path: &Path| matches!(self.imports.get(path), Some(Import::Bind { .. }));
-        if !self.imports.contains_key(&source) {
-            // Only copies can be renamed, so no other tree is needed.
+        let overlaid = self.working_dir.as_ref().and(boot.working_dir.as_ref());
+        if !self.imports.contains_key(&source) && !overlaid.is_some_and(|it| source.starts_with(it))
+        {
+            // Read-only directories cannot be renamed, so their trees are not needed.
             extent = extent.min(Extent::Contents);
             if let Some((_, project)) =
                 host.project_mounts.iter().find(|it| source.starts_with(&it.0))

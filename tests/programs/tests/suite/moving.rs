@@ -12,6 +12,7 @@ tests![
     regression_test_fails_if_its_repro_cannot_run,
     nodes_see_a_fixed_machine,
     archive_has_only_used_files_and_works_in_every_command,
+    archive_has_inherited_variables_only_if_the_run_needs_them,
     damaged_archive_is_one_error,
 ];
 
@@ -49,6 +50,7 @@ impl Checkouts {
     fn check(&self, directory: &str, arguments: &str, code: i32, expected: &str) -> String {
         let mut command = Command::new(TRIAL);
         command.args(arguments.split(' ')).current_dir(self.path(directory));
+        command.env("CHECKOUT", directory);
         let output = command.env("XDG_CACHE_HOME", self.path("cache")).output().unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(
@@ -152,6 +154,19 @@ fn archive_has_only_used_files_and_works_in_every_command() {
     let inspect = "inspect r.squall.tgz --at 500ms --node n1 -- cat";
     for file in ["/usr/bin/env", "/squall-project/unread"] {
         top.check("", &format!("{inspect} {file}"), 1, "No such file");
+    }
+}
+
+fn archive_has_inherited_variables_only_if_the_run_needs_them() {
+    for (script, is_needed) in [("exit 3", false), ("echo from $CHECKOUT; exit 3", true)] {
+        let keys = format!("{COMMAND}\nworking_dir = 'TOP/old'\ninherit = ['CHECKOUT']");
+        let top = Checkouts::new("inherit", &keys);
+        top.write("old/server.sh", script);
+        top.check("old", PIN, 1, "status 3");
+        let listing = top.check("old", "pack ../r.json", 0, "old/server.sh");
+        assert_eq!(listing.contains("variable CHECKOUT"), is_needed, "{listing}");
+        fs::remove_dir_all(top.path("old")).unwrap();
+        top.check("", "run r.squall.tgz", 1, if is_needed { "from old" } else { "status 3" });
     }
 }
 
