@@ -187,8 +187,10 @@ fn syscall_log_does_not_change_a_run_with_points() {
 
 fn explain_names_the_one_delay_that_a_race_needs() {
     let program = "limits = { stall = '20%', preempt_at = ['take_seat'] }";
+    // A stall between the message and the exit gives another cause, which needs that stall too.
+    let cause = "node ended with status 1: overbooked";
     let fails =
-        |seed: &u64| run_mode("spin-seed", "book", *seed, program).raw_output("n1") != "done\n";
+        |seed: &u64| run_mode("spin-seed", "book", *seed, program).outcome["cause"] == cause;
     let seed = (1..=20).find(fails).expect("a seed exposes the race");
     let probe = Probe { seed, program, ..PROBE };
     let (_, output) = squall("spin-explain", probe, "book", &["explain", "--json", "--no-shrink"]);

@@ -14,6 +14,7 @@ tests![
     round_trip_takes_its_steps_and_the_loopback_latency,
     extra_syscall_does_not_move_later_stalls,
     rust_tests_continue_after_a_crash_and_a_hang,
+    repro_can_be_packed_and_its_fix_verified,
     bad_options_are_one_error,
 ];
 
@@ -133,6 +134,16 @@ fn rust_tests_continue_after_a_crash_and_a_hang() {
         .assert_has("case_hangs failed in 2 of 2 runs")
         .assert_has("waits in libtest::case_hangs");
     assert!(!output.err.contains("case_passes failed"), "{output:?}");
+}
+
+fn repro_can_be_packed_and_its_fix_verified() {
+    let project = Project::new("fix");
+    let found = project.squall(1, &["exec", "--no-stalls", "--seeds=10", "test", "-e", "fixed"]);
+    let archive = project.squall(0, &["pack", found.repro()]).out;
+    let archive = archive.split_whitespace().rfind(|word| word.ends_with(".tgz")).unwrap();
+    fs::write(project.0.join("fixed"), "").unwrap();
+    project.squall(0, &["verify", found.repro()]);
+    project.squall(1, &["run", archive]);
 }
 
 fn bad_options_are_one_error() {

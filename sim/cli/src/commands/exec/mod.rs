@@ -219,7 +219,11 @@ fn report_failure(
     if !is_repeated {
         console.eprint_line("  warning: a second run differed, so this failure may not replay");
     }
-    console.eprint_line(&format!("  replay: {} run {}", console.program, shell_quote(&path)));
+    let (program, path) = (console.program.clone(), shell_quote(&path));
+    console.eprint_line(&format!("  replay: {program} run {path}"));
+    if first.has_verdict() {
+        console.eprint_line(&format!("  why:    {program} explain {path}"));
+    }
     Ok(())
 }
 
@@ -230,6 +234,5 @@ fn print_totals(units: &[Unit<'_>], failures: usize, console: &mut Console<'_>) 
         _ => format_count(units.len() as u64, "test"),
     };
     let failed = format_count(failures as u64, "failure");
-    let hint = if failures > 0 { "; `explain REPRO` shows the stalls that one needs" } else { "" };
-    console.eprint_line(&format!("squall: {runs} of {subject}, {failed}{hint}"));
+    console.eprint_line(&format!("squall: {runs} of {subject}, {failed}"));
 }

@@ -44,7 +44,8 @@ impl<'a> Template<'a> {
             r#"scenario = { protocol = "programs", duration = "1ms", calm = "0s" }"#.to_string(),
             "cluster = { nodes = 1, clients = 0 }".to_string(),
             format!("clocks.start = \"{}\"", tomorrow()),
-            r#"checks.always = ["drivers", "assertions"]"#.to_string(),
+            // Only the exit code counts, so that a report of a race does not cut the output short.
+            r#"checks.always = ["drivers"]"#.to_string(),
             "\n[config.programs.node]".to_string(),
             format!("working_dir = {}", quote(&directory)),
         ];
