@@ -3,6 +3,7 @@
 //! Plans are made before any program runs, so a client cannot declare operations at run time.
 
 use crate::config::Config;
+use crate::project;
 use squall::engine::scenario::error::Position;
 use squall::engine::scenario::{Document, ScenarioError};
 use std::path::Path;
@@ -18,7 +19,7 @@ pub(crate) fn with_source_operations<T>(
 ) -> Result<T, ScenarioError> {
     let Some(file) = document.config::<Config>()?.operations_from else { return load(document) };
     let path = Path::new(document.name()).with_file_name(&file);
-    let text = std::fs::read_to_string(&path)
+    let text = std::fs::read_to_string(project::host_path(&path))
         .map_err(|error| document.error_at(&KEY, format!("cannot read {file}: {error}")))?;
     let locate = |error, position| ScenarioError {
         name: path.display().to_string(),
