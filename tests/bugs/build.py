@@ -30,9 +30,9 @@ def write_module(directory: Path, name: str, text: str) -> str:
     return f"-modfile={directory / name}.mod"
 
 
-def go_build(modfile: str, package: str, output: Path) -> None:
+def go_build(modfile: str, package: str, output: Path, tags: str = "") -> None:
     # -mod=mod adds the dependencies of the chosen version to the variant of go.mod.
-    flags = ["-mod=mod", "-trimpath", "-buildvcs=false"]
+    flags = ["-mod=mod", "-trimpath", "-buildvcs=false", f"-tags={tags}"]
     run(HERE, "go", "build", *flags, modfile, "-o", output, package)
 
 
@@ -58,10 +58,10 @@ def build_go_workload(system: System, version: str, directory: Path) -> None:
     go_build(modfile, f"./{system.name}", directory / "bin/workload")
 
 
-def build_go_server(module: str, version: str, directory: Path) -> None:
+def build_go_server(module: str, version: str, tags: str, directory: Path) -> None:
     """Builds a server in a module of its own, so that it has the dependencies of its release."""
     text = f"module squall.example/server\n\ngo 1.26.0\n\nrequire {module} v{version}\n"
-    go_build(write_module(directory, "server", text), module, directory / "bin/server")
+    go_build(write_module(directory, "server", text), module, directory / "bin/server", tags)
 
 
 def fetch_jars(artifacts: list[str], directory: Path) -> None:
@@ -92,12 +92,15 @@ def build(system: System, version: str, cache: Path) -> Path:
     directory = cache / f"{system.name}-{version}"
     directory.mkdir(parents=True, exist_ok=True)
     if system.server is not None and not (directory / "bin/server").exists():
-        build_go_server(system.server, version, directory)
+        build_go_server(system.server, version, system.tags, directory)
     if system.maven and not (directory / "jars").exists():
         fetch_jars([name.format(version=version) for name in system.maven], directory)
+    if system.conda is not None and not (directory / "conda/bin").exists():
+        options = ["--yes", "--quiet", "--channel=conda-forge", f"--prefix={directory / 'conda'}"]
+        run(directory, "micromamba", "create", *options, f"{system.conda}={version}")
     java_source = system.directory / "Workload.java"
     if java_source.exists():
         build_java_workload(java_source, directory)
-    else:
+    elif system.scenario is None:
         build_go_workload(system, version, directory)
     return directory

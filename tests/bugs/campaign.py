@@ -17,6 +17,7 @@ import sys
 import tempfile
 import threading
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
@@ -62,10 +63,12 @@ class Target:
 
     @property
     def scenario(self) -> str:
-        return str(self.bug.system.directory / "scenario.toml")
+        return str(self.bug.system.scenario_path)
 
     def start(self, arguments: list[str], output: Path) -> subprocess.Popen[bytes]:
         environment = os.environ | {"SQUALL_NEEDS_JARS": str(self.directory / "jars")}
+        if package := self.bug.system.conda:
+            environment[f"SQUALL_NEEDS_{package.upper()}"] = str(self.directory / "conda/bin")
         with output.open("w") as stdout, output.with_suffix(".stderr").open("w") as stderr:
             return subprocess.Popen(
                 [str(self.squall), *arguments, "--json", *HANDLER_TIMEOUT],
@@ -95,6 +98,15 @@ def wait_within(process: subprocess.Popen[bytes], clock: int, limit: float) -> f
     process.send_signal(signal.SIGINT)
     process.wait()
     return used()
+
+
+def measure(start: Callable[[], subprocess.Popen[bytes]], limit: float) -> tuple[int, float]:
+    """Runs a sweep for up to `limit` CPU seconds, and returns its exit code and CPU seconds."""
+    clock = open_task_clock()
+    process = start()
+    cpu = wait_within(process, clock, limit)
+    os.close(clock)
+    return process.returncode, cpu
 
 
 def classify(target: Target, symptom: str, repro: Path) -> str:
@@ -136,14 +148,12 @@ def sweep(target: Target, campaign: Campaign, earlier: list[Record], cap: float)
     arguments = ["sweep", target.scenario, "--strategy", campaign.strategy, "--jobs", "1"]
     arguments += ["--seeds", f"{first}..{first + 1_000_000}", "--no-shrink", "--stop-after", "1"]
     arguments += ["--baseline", str(out / "baseline.json"), "--out", str(out)]
-    arguments += [f"--set={setting}" for setting in target.variant.set]
+    arguments += [f"--set={setting}" for setting in target.bug.system.set + target.variant.set]
 
-    clock = open_task_clock()
-    process = target.start(arguments, out / "sweep.jsonl")
-    cpu = wait_within(process, clock, cap - cpu_seconds(earlier))
-    os.close(clock)
-    if process.returncode not in (0, 1, 4, 130):
-        sys.exit(f"squall exited with {process.returncode}:\n{(out / 'sweep.stderr').read_text()}")
+    limit = cap - cpu_seconds(earlier)
+    code, cpu = measure(lambda: target.start(arguments, out / "sweep.jsonl"), limit)
+    if code not in (0, 1, 4, 130):
+        sys.exit(f"squall exited with {code}:\n{(out / 'sweep.stderr').read_text()}")
 
     summary = json.loads((out / "summary.json").read_text())
     failures = []

@@ -13,11 +13,19 @@ class System:
     name: str
     library: str | None = None
     server: str | None = None
+    tags: str = ""
     maven: list[str] = field(default_factory=list)
+    conda: str | None = None
+    scenario: str | None = None
+    set: list[str] = field(default_factory=list)
 
     @property
     def directory(self) -> Path:
         return HERE / self.name
+
+    @property
+    def scenario_path(self) -> Path:
+        return (HERE / (self.scenario or f"{self.name}/scenario.toml")).resolve()
 
 
 @dataclass(frozen=True)

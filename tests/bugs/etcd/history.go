@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"hash/crc32"
 	"maps"
 	"slices"
 	"sync"
@@ -11,8 +13,20 @@ import (
 	"squall.example/bugs/harness"
 )
 
-// deleted stands for a deletion among values, all of which are unique and not empty.
-const deleted = ""
+const (
+	// deleted stands for a deletion among values, none of which is empty.
+	deleted = ""
+	// repeatable is the only value that is written more than once.
+	repeatable = "leased"
+)
+
+// abbreviate replaces the end of a long value by a checksum.
+func abbreviate(value []byte) string {
+	if len(value) <= 20 {
+		return string(value)
+	}
+	return fmt.Sprintf("%s~%x", value[:11], crc32.ChecksumIEEE(value))
+}
 
 // changes maps the keys that one revision changed to their new values.
 type changes map[string]string
@@ -87,7 +101,7 @@ func (h *history) recordChanges(source string, revision int64, observed changes)
 	}
 	h.revisions[revision] = observed
 	for _, value := range observed {
-		if value == deleted {
+		if value == deleted || value == repeatable {
 			continue
 		}
 		first, isRepeated := h.written[value]
@@ -144,7 +158,7 @@ func (h *history) findWrongKey(result read) (string, bool) {
 		key := string(pair.Key)
 		returned[key] = pair
 		known, ok := h.revisions[pair.ModRevision]
-		if pair.ModRevision > result.revision || ok && known[key] != string(pair.Value) {
+		if pair.ModRevision > result.revision || ok && known[key] != abbreviate(pair.Value) {
 			return key, true
 		}
 	}

@@ -1,93 +1,94 @@
 package main
 
 import (
-	"context"
 	"errors"
-	"math/rand/v2"
+	"fmt"
 	"time"
 
 	"github.com/antithesishq/antithesis-sdk-go/assert"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"squall.example/bugs/harness"
 )
 
-// lease is a granted lease with one attached key, which no other operation deletes.
-type lease struct {
-	id  clientv3.LeaseID
-	key string
-	ttl time.Duration
-	// renewed is when the last successful grant or renewal was sent.
-	renewed time.Time
-}
+// leaseKey returns the key that lives as long as a lease. No other operation deletes it.
+func leaseKey(id clientv3.LeaseID) string { return fmt.Sprintf("%slease/%x", prefix, id) }
 
-// holdLease grants a lease and renews it for a while. Then it revokes it or lets it expire.
-func (w *workload) holdLease(ctx context.Context) {
-	held, err := w.grant(harness.Pick(w.members))
-	if err != nil {
-		return
-	}
-	for range harness.LogUniform(4, 128) {
-		if !harness.Sleep(ctx, held.ttl/8) {
-			return
-		}
-		m := harness.Pick(w.members)
-		err := w.renew(m, held)
-		if errors.Is(err, rpctypes.ErrLeaseNotFound) && w.hasExpired(m, held) {
-			return
-		}
-	}
-	if rand.IntN(2) == 0 {
-		w.revoke(harness.Pick(w.members), held)
-	}
-}
+func (c call) lease() clientv3.LeaseID { return clientv3.LeaseID(c.number("lease")) }
 
-func (w *workload) grant(m member) (*lease, error) {
-	ctx, cancel := w.deadline()
-	defer cancel()
+func (c call) grant() (any, error) {
 	sent := time.Now()
-	response, err := m.Grant(ctx, harness.LogUniform[int64](1, 4))
+	response, err := c.Grant(c.ctx, c.number("ttl"))
 	if err != nil {
 		return nil, err
 	}
-	key := prefix + "lease" + uniqueValue()
-	_, err = w.putKey(m, key, clientv3.WithLease(response.ID))
-	return &lease{response.ID, key, time.Duration(response.TTL) * time.Second, sent}, err
-}
-
-func (w *workload) renew(m member, held *lease) error {
-	// A holder has to try another member well before its lease ends.
-	ctx, cancel := context.WithTimeout(context.Background(), held.ttl/4)
-	defer cancel()
-	sent := time.Now()
-	_, err := m.KeepAliveOnce(ctx, held.id)
+	_, err = c.putKey(leaseKey(response.ID), repeatable, clientv3.WithLease(response.ID))
 	if err == nil {
-		held.renewed = sent
-		assert.Reachable("renewed a lease", nil)
+		go c.hold(response.ID, time.Duration(response.TTL)*time.Second, sent)
 	}
-	return err
+	return response.ID, err
 }
 
-// hasExpired reads the lease's key. A failed renewal alone does not prove that the lease is gone.
-func (w *workload) hasExpired(m member, held *lease) bool {
-	result, err := w.readLinearizable(m)
-	if err != nil || result.has(held.key) {
-		return false
+// hold renews a lease through each member in turn, and then lets it expire.
+func (c call) hold(id clientv3.LeaseID, ttl time.Duration, renewed time.Time) {
+	for i := range c.number("renewals") {
+		if time.Sleep(ttl / 8); c.load.Err() != nil {
+			return
+		}
+		// A holder has to try another member well before its lease ends.
+		renewal, sent := c.newCall(int(i), ttl/4), time.Now()
+		_, err := renewal.KeepAliveOnce(renewal.ctx, id)
+		if err == nil {
+			renewed = sent
+		} else if errors.Is(err, rpctypes.ErrLeaseNotFound) {
+			// A failed renewal alone does not prove that the lease is gone.
+			if result, err := renewal.readAll("none"); err != nil || result.has(leaseKey(id)) {
+				continue
+			}
+			_, isRevoked := c.revoked.Load(id)
+			age := time.Since(renewed)
+			assert.Always(isRevoked || age >= ttl, "a lease lasts for its time to live after a renewal",
+				harness.Details{"ttl": ttl.String(), "gone_after": age.String()})
+			return
+		}
 	}
-	age := time.Since(held.renewed)
-	assert.Always(age >= held.ttl, "a lease lasts for its time to live after a renewal",
-		harness.Details{"ttl": held.ttl.String(), "gone_after": age.String()})
-	return true
 }
 
-func (w *workload) revoke(m member, held *lease) {
-	ctx, cancel := w.deadline()
-	defer cancel()
-	if _, err := m.Revoke(ctx, held.id); err != nil {
-		return
+func (c call) attach() (any, error) {
+	key, lease := c.key()+"/leased", clientv3.WithLease(c.lease())
+	if c.flag("ignore_value") {
+		return done(c.Put(c.ctx, key, "", lease, clientv3.WithIgnoreValue()))
 	}
-	result, err := w.readLinearizable(m)
-	assert.Always(err != nil || !result.has(held.key), "revoking a lease deletes its keys",
-		harness.Details{"key": held.key})
+	return c.putKey(key, repeatable, lease)
+}
+
+func (c call) timeToLive() (any, error) {
+	return done(c.TimeToLive(c.ctx, c.lease(), clientv3.WithAttachedKeys()))
+}
+
+func (c call) revoke() (any, error) {
+	c.revoked.Store(c.lease(), true)
+	if _, err := c.Revoke(c.ctx, c.lease()); err != nil {
+		return nil, err
+	}
+	result, err := c.readAll("none")
+	assert.Always(err != nil || !result.has(leaseKey(c.lease())), "revoking a lease deletes its keys",
+		harness.Details{"key": leaseKey(c.lease())})
+	return nil, nil
+}
+
+// campaign wins an election and resigns. A lock makes the same requests.
+func (c call) campaign() (any, error) {
+	session, err := concurrency.NewSession(c.Client, concurrency.WithLease(c.lease()))
+	if err != nil {
+		return nil, err
+	}
+	defer session.Orphan()
+	election := concurrency.NewElection(session, prefix+"election")
+	if err := election.Campaign(c.ctx, repeatable); err != nil {
+		return nil, err
+	}
+	return nil, election.Resign(c.ctx)
 }

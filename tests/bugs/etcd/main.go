@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/antithesishq/antithesis-sdk-go/assert"
@@ -21,6 +22,38 @@ import (
 // All keys have this prefix, so a watch on it has events at every revision.
 const prefix = "/"
 
+// addedIndex is the value of the argument "member" that selects an added member, if one runs.
+const addedIndex = 3
+
+const finalKey = prefix + "final"
+
+var operations = map[string]func(call) (any, error){
+	"put":              call.put,
+	"get":              call.get,
+	"get_range":        call.getRange,
+	"delete":           call.delete,
+	"txn":              call.transact,
+	"read_txn":         call.readInTransaction,
+	"compact":          call.compact,
+	"watch":            call.watch,
+	"watch_keys":       call.watchKeys,
+	"request_progress": call.requestProgress,
+	"grant":            call.grant,
+	"attach":           call.attach,
+	"time_to_live":     call.timeToLive,
+	"revoke":           call.revoke,
+	"campaign":         call.campaign,
+	"defragment":       call.defragment,
+	"inspect":          call.inspect,
+	"snapshot":         call.snapshot,
+	"change_access":    call.changeAccess,
+	"move_leader":      call.moveLeader,
+	"add_member":       call.addMember,
+	"promote_member":   call.changeMember,
+	"update_member":    call.changeMember,
+	"remove_member":    call.changeMember,
+}
+
 // member is a connection to one member.
 type member struct {
 	*clientv3.Client
@@ -29,86 +62,125 @@ type member struct {
 
 type workload struct {
 	members []member
-	history *history
-	keys    []string
-	timeout time.Duration
+	// added is the member that add_member has started, while it runs.
+	added     atomic.Pointer[member]
+	additions atomic.Int32
+	history   *history
+	// revoked has the leases of all revoke requests, whatever their outcome.
+	revoked sync.Map
+	// load ends before the final checks.
+	load context.Context
+}
+
+// call is one operation on one member.
+type call struct {
+	*workload
+	member
+	ctx  context.Context
+	args Args
+	// before is the latest revision that was known when the call began.
+	before int64
+}
+
+func (w *workload) newCall(index int, timeout time.Duration) call {
+	m := w.members[index%len(w.members)]
+	if added := w.added.Load(); added != nil && index == addedIndex {
+		m = *added
+	}
+	return call{w, m, harness.Timeout(timeout), nil, w.history.latestRevision()}
+}
+
+func (c call) text(name string) string  { return Arg[string](c.args, name) }
+func (c call) number(name string) int64 { return Arg[int64](c.args, name) }
+func (c call) flag(name string) bool    { return Arg[bool](c.args, name) }
+
+// done drops a response that no check and no other operation needs.
+func done[T any](_ T, err error) (any, error) { return nil, err }
+
+func connect(address, user string) (member, error) {
+	client, err := clientv3.New(clientv3.Config{
+		Endpoints: []string{address}, Username: user, Password: user, Logger: zap.NewNop(),
+	})
+	return member{client, address}, err
 }
 
 func setUp() harness.Workload {
-	w := &workload{history: newHistory(), timeout: harness.Duration("TIMEOUT")}
+	w, user := &workload{history: newHistory()}, harness.Setting("LOGIN")
 	for _, address := range harness.Addresses("etcd", "2379") {
-		config := clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()}
-		w.members = append(w.members, member{harness.Must(clientv3.New(config)), address})
+		harness.Check(harness.Retry(func() error {
+			m, err := connect(address, user)
+			if err == nil {
+				w.members = append(w.members, m)
+			}
+			return err
+		}))
 	}
-	for i := range harness.Int("KEYS") {
-		w.keys = append(w.keys, fmt.Sprintf("%skey%d", prefix, i))
+	harness.Check(harness.Retry(func() error {
+		_, err := w.newCall(0, time.Second).readAll("none")
+		return err
+	}))
+	if c := w.newCall(0, harness.RecoveryLimit); user != "" {
+		harness.Must(c.UserAdd(c.ctx, user, user))
+		harness.Must(c.UserGrantRole(c.ctx, user, "root"))
+		harness.Must(c.AuthEnable(c.ctx))
 	}
-	harness.Check(harness.Retry(func() error { return w.get(w.members[0]) }))
 	return w
 }
 
-func (w *workload) deadline() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.Background(), w.timeout)
-}
-
 func (w *workload) Load(ctx context.Context) {
-	var running sync.WaitGroup
-	mix := harness.NewMix(w.operations())
-	clients := harness.Int("CLIENTS")
-	pause := time.Duration(clients) * harness.Duration("PACE")
-	for range clients {
-		running.Go(func() {
-			for harness.Sleep(ctx, pause) {
-				mix.Run(harness.Pick(w.members))
+	w.load = ctx
+	// A permanent watch of each member shows the changes whose responses were lost.
+	for i := range w.members {
+		go func() {
+			for c := w.newCall(i, 0); ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
+				c.follow(ctx, 0)
 			}
-		})
+		}()
 	}
-	for range harness.Int("LEASES") {
-		running.Go(func() {
-			for harness.Sleep(ctx, 200*time.Millisecond) {
-				w.holdLease(ctx)
+	functions := map[string]Operation{}
+	for name, operation := range operations {
+		functions[name] = func(args Args) (any, error) {
+			c := w.newCall(Arg[int](args, "member"), harness.Duration("TIMEOUT"))
+			c.args = args
+			result, err := operation(c)
+			if err == nil {
+				assert.Reachable(name+" succeeded", nil)
 			}
-		})
-	}
-	// Each member has one watch that is kept open, and a sequence of short ones.
-	for _, m := range w.members {
-		for _, lifetime := range []time.Duration{time.Hour, harness.Duration("WATCH_LIFETIME")} {
-			running.Go(func() {
-				for harness.Sleep(ctx, 50*time.Millisecond) {
-					w.watch(ctx, m, lifetime)
-				}
-			})
+			return result, err
 		}
 	}
-	running.Wait()
+	go Serve(functions)
+	<-ctx.Done()
 }
 
 // Verify checks that all members work, and have the same data.
 func (w *workload) Verify() {
-	for _, m := range w.members {
+	defer w.history.checkReads()
+	for i := range w.members {
 		if !harness.Eventually("every member serves reads and writes", func() error {
-			if err := w.get(m); err != nil {
-				return err
+			c := w.newCall(i, time.Second)
+			_, err := c.readAll("none")
+			if err == nil {
+				_, err = c.putKey(finalKey, repeatable)
 			}
-			return w.put(m)
+			return err
 		}) {
 			return
 		}
 	}
-	for _, m := range w.members {
-		harness.Eventually("every member serves watches", func() error { return w.watchOneWrite(m) })
+	for i := range w.members {
+		harness.Eventually("every member serves watches", func() error {
+			return w.newCall(i, time.Second).watchOneWrite()
+		})
 	}
 	harness.Eventually("members agree on the revision", w.compareMembers)
-	w.history.checkReads()
 }
 
 func (w *workload) compareMembers() error {
 	var first string
 	var revision int64
 	for i, m := range w.members {
-		ctx, cancel := w.deadline()
-		response, err := m.Get(ctx, prefix, clientv3.WithPrefix())
-		cancel()
+		response, err := m.Get(harness.Timeout(time.Second), prefix, clientv3.WithPrefix())
 		if err != nil {
 			return err
 		}
@@ -129,9 +201,11 @@ func (w *workload) compareMembers() error {
 func main() {
 	log.SetFlags(0)
 	if len(os.Args) > 1 && os.Args[1] == "configure" {
-		configure(os.Args[2], os.Args[3], strings.FieldsFunc(os.Args[4], func(r rune) bool {
-			return r == ','
-		}))
+		var peers []string
+		for _, host := range strings.Fields(strings.ReplaceAll(os.Args[4], ",", " ")) {
+			peers = append(peers, url(host, 2380))
+		}
+		configure(os.Args[2], os.Args[3], 2380, peers)
 		return
 	}
 	harness.Main(setUp)

@@ -2,8 +2,6 @@ package main
 
 import (
 	"fmt"
-	"log"
-	"math/rand/v2"
 
 	"github.com/antithesishq/antithesis-sdk-go/assert"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -12,52 +10,60 @@ import (
 	"squall.example/bugs/harness"
 )
 
-func (w *workload) operations() []harness.Operation[member] {
-	return []harness.Operation[member]{
-		{Name: "put", Weight: 30, Essential: true, Run: w.put},
-		{Name: "get", Weight: 20, Essential: true, Run: w.get},
-		{Name: "get at revision", Weight: 5, Run: w.getAtRevision},
-		{Name: "serializable get", Weight: 5, Run: w.getSerializable},
-		{Name: "delete", Weight: 15, Run: w.delete},
-		{Name: "transaction", Weight: 10, Run: w.transact},
-		{Name: "compact", Weight: 6, Run: w.compact},
-		{Name: "request progress", Weight: 2, Run: w.requestProgress},
-		{Name: "defragment", Weight: 0.5, Run: w.defragment},
-		{Name: "move leader", Weight: 0.5, Run: w.moveLeader},
+const keyPrefix = prefix + "key/"
+
+func (c call) key() string { return keyPrefix + c.text("key") }
+
+func (c call) recentRevision() int64 { return max(1, c.before-c.number("age")) }
+
+// options returns the options that the named arguments select.
+func (c call) options(arguments ...string) (selected []clientv3.OpOption) {
+	all := map[string]clientv3.OpOption{
+		"none":            func(*clientv3.Op) {},
+		"prefix":          clientv3.WithPrefix(),
+		"range":           clientv3.WithRange(clientv3.GetPrefixRangeEnd(keyPrefix)),
+		"from_key":        clientv3.WithFromKey(),
+		"serializable":    clientv3.WithSerializable(),
+		"revision":        func(op *clientv3.Op) { clientv3.WithRev(c.recentRevision())(op) },
+		"min_mod":         func(op *clientv3.Op) { clientv3.WithMinModRev(c.recentRevision())(op) },
+		"max_create":      func(op *clientv3.Op) { clientv3.WithMaxCreateRev(c.recentRevision())(op) },
+		"limit":           clientv3.WithLimit(2),
+		"sort":            clientv3.WithSort(clientv3.SortByModRevision, clientv3.SortDescend),
+		"keys_only":       clientv3.WithKeysOnly(),
+		"count_only":      clientv3.WithCountOnly(),
+		"prev_kv":         clientv3.WithPrevKV(),
+		"ignore_lease":    clientv3.WithIgnoreLease(),
+		"progress_notify": clientv3.WithProgressNotify(),
+		"fragment":        clientv3.WithFragment(),
+		"no_put":          clientv3.WithFilterPut(),
+		"no_delete":       clientv3.WithFilterDelete(),
 	}
-}
-
-func uniqueValue() string { return fmt.Sprintf("%x", rand.Uint64()) }
-
-// recentRevision prefers the latest revisions, as clients of etcd do.
-func (w *workload) recentRevision() int64 {
-	latest := w.history.latestRevision()
-	return latest + 1 - harness.LogUniform(1, min(latest, 32))
+	for _, argument := range arguments {
+		selected = append(selected, all[c.text(argument)])
+	}
+	return selected
 }
 
 // recordWrite takes the response to a request that made these changes, which may be none.
-func (w *workload) recordWrite(m member, before, revision int64, made changes) {
-	w.history.observe(m, before, revision, len(made) > 0)
+func (c call) recordWrite(revision int64, made changes) int64 {
+	c.history.observe(c.member, c.before, revision, len(made) > 0)
 	if len(made) > 0 {
-		w.history.recordChanges("write on "+m.address, revision, made)
+		c.history.recordChanges("write on "+c.address, revision, made)
 	}
+	return revision
 }
 
-func (w *workload) put(m member) error {
-	_, err := w.putKey(m, harness.Pick(w.keys))
-	return err
+func (c call) put() (any, error) {
+	value := fmt.Sprint(c.number("value"), c.text("padding"))
+	return c.putKey(c.key(), value, c.options("option")...)
 }
 
-func (w *workload) putKey(m member, key string, options ...clientv3.OpOption) (int64, error) {
-	ctx, cancel := w.deadline()
-	defer cancel()
-	before, value := w.history.latestRevision(), uniqueValue()
-	response, err := m.Put(ctx, key, value, options...)
+func (c call) putKey(key, value string, options ...clientv3.OpOption) (int64, error) {
+	response, err := c.Put(c.ctx, key, value, options...)
 	if err != nil {
 		return 0, err
 	}
-	w.recordWrite(m, before, response.Header.Revision, changes{key: value})
-	return response.Header.Revision, nil
+	return c.recordWrite(response.Header.Revision, changes{key: abbreviate([]byte(value))}), nil
 }
 
 func deletions(pairs []*mvccpb.KeyValue) changes {
@@ -68,128 +74,104 @@ func deletions(pairs []*mvccpb.KeyValue) changes {
 	return made
 }
 
-// delete removes a key, or sometimes all that begin with it.
-func (w *workload) delete(m member) error {
-	ctx, cancel := w.deadline()
-	defer cancel()
-	options := []clientv3.OpOption{clientv3.WithPrevKV()}
-	if rand.IntN(4) == 0 {
-		options = append(options, clientv3.WithPrefix())
+func (c call) delete() (any, error) {
+	response, err := c.Delete(c.ctx, c.key(), append(c.options("scope"), clientv3.WithPrevKV())...)
+	if err != nil {
+		return nil, err
 	}
-	before := w.history.latestRevision()
-	response, err := m.Delete(ctx, harness.Pick(w.keys), options...)
-	if err == nil {
-		w.recordWrite(m, before, response.Header.Revision, deletions(response.PrevKvs))
-	}
-	return err
+	return c.recordWrite(response.Header.Revision, deletions(response.PrevKvs)), nil
 }
 
-// transact changes two keys if the first has not changed since a recent revision.
-func (w *workload) transact(m member) error {
-	ctx, cancel := w.deadline()
-	defer cancel()
-	order := rand.Perm(len(w.keys))
-	first, second, value := w.keys[order[0]], w.keys[order[1]], uniqueValue()
-	before, since := w.history.latestRevision(), w.recentRevision()
-	response, err := m.Txn(ctx).
-		If(clientv3.Compare(clientv3.ModRevision(first), "<", since)).
-		Then(clientv3.OpGet(first), clientv3.OpPut(first, value),
-			clientv3.OpDelete(second, clientv3.WithPrevKV())).
-		Else(clientv3.OpGet(first)).
+// transact writes one key and deletes another, if a comparison of the first holds.
+func (c call) transact() (any, error) {
+	key, other, value := c.key(), keyPrefix+c.text("other"), fmt.Sprint(c.number("value"))
+	if other == key {
+		other += "/absent"
+	}
+	target, limit := c.text("compare"), c.recentRevision()
+	field := map[string]clientv3.Cmp{
+		"mod": clientv3.ModRevision(key), "create": clientv3.CreateRevision(key),
+		"version": clientv3.Version(key),
+	}[target]
+	put := clientv3.OpPut(key, value)
+	if c.flag("nested") {
+		put = clientv3.OpTxn(nil, []clientv3.Op{put}, nil)
+	}
+	response, err := c.Txn(c.ctx).
+		If(clientv3.Compare(field, "<", limit)).
+		Then(clientv3.OpGet(key), put, clientv3.OpDelete(other, clientv3.WithPrevKV()),
+			clientv3.OpGet(key, c.options("read")...)).
+		Else(clientv3.OpGet(key)).
 		Commit()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var modified int64
+	var actual int64
 	for _, pair := range response.Responses[0].GetResponseRange().Kvs {
-		modified = pair.ModRevision
+		actual = map[string]int64{
+			"mod": pair.ModRevision, "create": pair.CreateRevision, "version": pair.Version,
+		}[target]
 	}
-	assert.Always(response.Succeeded == (modified < since), "a transaction follows its comparison",
-		harness.Details{"modified": modified, "since": since})
+	assert.Always(response.Succeeded == (actual < limit), "a transaction follows its comparison",
+		harness.Details{target: actual, "limit": limit})
 	var made changes
 	if response.Succeeded {
 		made = deletions(response.Responses[2].GetResponseDeleteRange().PrevKvs)
-		made[first] = value
+		made[key] = value
 	}
-	w.recordWrite(m, before, response.Header.Revision, made)
-	return nil
+	return c.recordWrite(response.Header.Revision, made), nil
 }
 
-func (w *workload) readAll(m member, options ...clientv3.OpOption) (read, error) {
-	ctx, cancel := w.deadline()
-	defer cancel()
-	response, err := m.Get(ctx, prefix, append(options, clientv3.WithPrefix())...)
+// recordRead takes the response to a read of all keys with the option named mode.
+func (c call) recordRead(mode string, revision int64, pairs []*mvccpb.KeyValue) read {
+	if mode != "serializable" {
+		c.history.observe(c.member, c.before, revision, false)
+	}
+	if mode == "revision" {
+		revision = c.recentRevision()
+	}
+	result := read{c.address, revision, pairs}
+	c.history.recordRead(result)
+	return result
+}
+
+func (c call) readAll(mode string, options ...clientv3.OpOption) (read, error) {
+	response, err := c.Get(c.ctx, prefix, append(options, clientv3.WithPrefix())...)
 	if err != nil {
 		return read{}, err
 	}
-	return read{m.address, response.Header.Revision, response.Kvs}, nil
+	return c.recordRead(mode, response.Header.Revision, response.Kvs), nil
 }
 
-func (w *workload) readLinearizable(m member) (read, error) {
-	before := w.history.latestRevision()
-	result, err := w.readAll(m)
-	if err == nil {
-		w.history.observe(m, before, result.revision, false)
-		w.history.recordRead(result)
-	}
-	return result, err
+func (c call) get() (any, error) {
+	result, err := c.readAll(c.text("mode"), c.options("mode")...)
+	return result.revision, err
 }
 
-func (w *workload) get(m member) error {
-	_, err := w.readLinearizable(m)
-	return err
+func (c call) getRange() (any, error) {
+	return done(c.Get(c.ctx, c.key(), c.options("scope", "mode", "option")...))
 }
 
-func (w *workload) getSerializable(m member) error {
-	result, err := w.readAll(m, clientv3.WithSerializable())
-	if err == nil {
-		w.history.recordRead(result)
-	}
-	return err
-}
-
-func (w *workload) getAtRevision(m member) error {
-	revision := w.recentRevision()
-	result, err := w.readAll(m, clientv3.WithRev(revision))
-	if err == nil {
-		result.revision = revision
-		w.history.recordRead(result)
-	}
-	return err
-}
-
-func (w *workload) compact(m member) error {
-	ctx, cancel := w.deadline()
-	defer cancel()
-	revision := w.recentRevision()
-	w.history.recordCompaction(revision)
-	_, err := m.Compact(ctx, revision)
-	return err
-}
-
-func (w *workload) requestProgress(m member) error {
-	ctx, cancel := w.deadline()
-	defer cancel()
-	return m.RequestProgress(ctx)
-}
-
-func (w *workload) defragment(m member) error {
-	ctx, cancel := w.deadline()
-	defer cancel()
-	_, err := m.Defragment(ctx, m.address)
-	return err
-}
-
-func (w *workload) moveLeader(m member) error {
-	ctx, cancel := w.deadline()
-	defer cancel()
-	list, err := m.MemberList(ctx)
+func (c call) readInTransaction() (any, error) {
+	all := clientv3.OpGet(prefix, append(c.options("mode"), clientv3.WithPrefix())...)
+	response, err := c.Txn(c.ctx).
+		If(clientv3.Compare(clientv3.Value(c.key()), "!=", "")).
+		Then(all, clientv3.OpGet(c.key(), c.options("mode")...)).
+		Else(all).
+		Commit()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	target := harness.Pick(list.Members)
-	if _, err = m.MoveLeader(ctx, target.ID); err == nil {
-		log.Println("moved the leadership to", target.Name)
+	pairs := response.Responses[0].GetResponseRange().Kvs
+	return c.recordRead(c.text("mode"), response.Header.Revision, pairs).revision, nil
+}
+
+func (c call) compact() (any, error) {
+	var options []clientv3.CompactOption
+	if c.flag("physical") {
+		options = append(options, clientv3.WithCompactPhysical())
 	}
-	return err
+	c.history.recordCompaction(c.recentRevision())
+	_, err := c.Compact(c.ctx, c.recentRevision(), options...)
+	return c.recentRevision(), err
 }

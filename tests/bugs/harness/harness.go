@@ -3,9 +3,13 @@
 package harness
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -53,4 +57,27 @@ func Addresses(kind, port string) []string {
 		addresses[i] = net.JoinHostPort(host, port)
 	}
 	return addresses
+}
+
+// Timeout returns a context that ends only when the time has passed.
+func Timeout(limit time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	context.AfterFunc(ctx, cancel)
+	return ctx
+}
+
+// Server returns the path of the server, which is beside the workload.
+func Server() string { return filepath.Join(filepath.Dir(Must(os.Executable())), "server") }
+
+// RunServer runs a server on the workload's node. A crash ends the workload too, but the exit code
+// 1, with which a server gives up joining a cluster, does not.
+func RunServer(arguments ...string) {
+	command := exec.Command(Server(), arguments...)
+	command.Stderr = os.Stderr
+	err := command.Run()
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok {
+		Check(err)
+	} else if exit.ExitCode() != 1 {
+		os.Exit(exit.ExitCode())
+	}
 }

@@ -3,13 +3,12 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"log"
-	"math/rand/v2"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/antithesishq/antithesis-sdk-go/assert"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -22,32 +21,80 @@ const (
 	timeout    = time.Second
 )
 
+var operations = map[string]func(call) (any, error){
+	"publish":         call.publish,
+	"publish_batch":   call.publishBatch,
+	"request_reply":   call.requestReply,
+	"get":             call.accessMessages,
+	"remove_messages": call.accessMessages,
+	"purge":           call.callAPI,
+	"fetch":           call.fetch,
+	"subscribe":       call.subscribe,
+	"key_value":       call.useBucket,
+	"object_store":    call.useObjectStore,
+	"create_stream":   call.createStream,
+	"copy_stream":     call.createStream,
+	"update_stream":   call.updateStream,
+	"scale_stream":    call.updateStream,
+	"put_consumer":    call.putConsumer,
+	"pause_consumer":  call.pauseConsumer,
+	"delete":          call.callAPI,
+	"inspect":         call.callAPI,
+	"step_down":       call.callAPI,
+	"meta_step_down":  call.stepDownMetaLeader,
+	"remove_peer":     call.removePeer,
+	"remove_server":   call.removeServer,
+	"add_server":      call.addServer,
+}
+
 type workload struct {
 	// clients has a connection to each server.
 	clients []jetstream.JetStream
+	// system is a connection of the system account to any server.
+	system  *nats.Conn
 	history *history
-	largest int
+	// change is the argument of the first claimChange.
+	change         atomic.Value
+	hasAddedServer atomic.Bool
 }
 
-func deadline() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.Background(), timeout)
+// call is one operation on one server.
+type call struct {
+	*workload
+	jetstream.JetStream
+	ctx  context.Context
+	args Args
+}
+
+func (w *workload) newCall(server int) call {
+	return call{w, w.clients[server%len(w.clients)], harness.Timeout(timeout), nil}
+}
+
+func (c call) text(name string) string  { return Arg[string](c.args, name) }
+func (c call) number(name string) int64 { return Arg[int64](c.args, name) }
+func (c call) flag(name string) bool    { return Arg[bool](c.args, name) }
+
+// done drops a response that no check and no other operation needs.
+func done[T any](_ T, err error) (any, error) { return nil, err }
+
+func connect(addresses, user string) *nats.Conn {
+	return harness.Must(nats.Connect(addresses, nats.UserInfo(user, user), nats.MaxReconnects(-1),
+		nats.ReconnectWait(200*time.Millisecond), nats.PingInterval(2*time.Second),
+		nats.ReconnectBufSize(-1)))
 }
 
 func setUp() harness.Workload {
-	w := &workload{history: newHistory(), largest: harness.Int("MESSAGE_BYTES")}
-	for _, address := range harness.Addresses("nats", "4222") {
-		conn := harness.Must(nats.Connect(address, nats.MaxReconnects(-1),
-			nats.ReconnectWait(200*time.Millisecond), nats.PingInterval(2*time.Second),
-			nats.ReconnectBufSize(-1)))
-		w.clients = append(w.clients, harness.Must(jetstream.New(conn)))
+	addresses := harness.Addresses("nats", "4222")
+	w := &workload{history: newHistory(), system: connect(strings.Join(addresses, ","), "system")}
+	for _, address := range addresses {
+		w.clients = append(w.clients, harness.Must(jetstream.New(connect(address, ""))))
 	}
-	harness.Check(harness.Retry(w.createStream))
+	harness.Check(harness.Retry(w.createCheckedStream))
 	return w
 }
 
-func (w *workload) createStream() error {
-	ctx, cancel := deadline()
-	defer cancel()
+func (w *workload) createCheckedStream() error {
+	ctx := harness.Timeout(timeout)
 	stream, err := w.clients[0].CreateStream(ctx, jetstream.StreamConfig{
 		Name: streamName, Subjects: []string{"events.*"}, Replicas: len(w.clients),
 		Storage: jetstream.FileStorage,
@@ -60,91 +107,27 @@ func (w *workload) createStream() error {
 }
 
 func (w *workload) Load(ctx context.Context) {
-	mix := harness.NewMix([]harness.Operation[jetstream.JetStream]{
-		{Name: "publish", Weight: 60, Essential: true, Run: w.publish},
-		{Name: "get", Weight: 10, Run: w.get},
-		{Name: "consume", Weight: 10, Run: w.consume},
-		{Name: "stream leader steps down", Weight: 1, Run: request("STREAM.LEADER.STEPDOWN.events")},
-		{Name: "consumer leader steps down", Weight: 1,
-			Run: request("CONSUMER.LEADER.STEPDOWN.events.worker")},
-	})
-	var running sync.WaitGroup
-	clients := harness.Int("CLIENTS")
-	pause := time.Duration(clients) * harness.Duration("PACE")
-	for range clients {
-		running.Go(func() {
-			for harness.Sleep(ctx, pause) {
-				mix.Run(harness.Pick(w.clients))
+	functions := map[string]Operation{}
+	for name, operation := range operations {
+		functions[name] = func(args Args) (any, error) {
+			c := w.newCall(Arg[int](args, "server"))
+			c.args = args
+			result, err := operation(c)
+			if err == nil {
+				assert.Reachable(name+" succeeded", nil)
 			}
-		})
-	}
-	running.Wait()
-}
-
-// publish sends a unique message. Its id lets the client repeat it safely.
-func (w *workload) publish(client jetstream.JetStream) (err error) {
-	id := fmt.Sprintf("%x", rand.Uint64())
-	data := fmt.Appendf(nil, "%*s", harness.LogUniform(1, w.largest), id)
-	subject := fmt.Sprint("events.", rand.IntN(4))
-	for range 2 {
-		ctx, cancel := deadline()
-		var ack *jetstream.PubAck
-		ack, err = client.Publish(ctx, subject, data, jetstream.WithMsgID(id))
-		cancel()
-		if err == nil {
-			// The acknowledgement of a duplicate can precede the commit of the original.
-			if !ack.Duplicate {
-				w.history.acknowledge(ack.Sequence, id)
-			}
-			return nil
+			return result, err
 		}
 	}
-	return err
+	go Serve(functions)
+	<-ctx.Done()
+	// A publish makes two attempts, and must end before the replicas are read.
+	time.Sleep(2 * timeout)
 }
 
-func messageID(data []byte) string { return strings.TrimSpace(string(data)) }
-
-func (w *workload) get(client jetstream.JetStream) error {
-	ctx, cancel := deadline()
-	defer cancel()
-	stream, err := client.Stream(ctx, streamName)
-	if err != nil {
-		return err
-	}
-	message, err := stream.GetMsg(ctx, 1+rand.Uint64N(1+stream.CachedInfo().State.LastSeq))
-	if err == nil {
-		w.history.observe("get", message.Sequence, messageID(message.Data))
-	}
-	return err
-}
-
-func (w *workload) consume(client jetstream.JetStream) error {
-	ctx, cancel := deadline()
-	defer cancel()
-	consumer, err := client.Consumer(ctx, streamName, durable)
-	if err != nil {
-		return err
-	}
-	batch, err := consumer.Fetch(harness.LogUniform(1, 16), jetstream.FetchMaxWait(timeout/10))
-	if err != nil {
-		return err
-	}
-	for message := range batch.Messages() {
-		sequence := harness.Must(message.Metadata()).Sequence.Stream
-		w.history.observe("consumer", sequence, messageID(message.Data()))
-		if err := message.Ack(); err != nil {
-			return err
-		}
-	}
-	return batch.Error()
-}
-
-// request returns an operation for a call of JetStream's API that the client library lacks.
-func request(call string) func(jetstream.JetStream) error {
-	return func(client jetstream.JetStream) error {
-		_, err := client.Conn().Request("$JS.API."+call, nil, timeout)
-		return err
-	}
+func messageID(data []byte) string {
+	id, _, _ := strings.Cut(string(data), " ")
+	return id
 }
 
 func main() {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 
@@ -18,10 +19,14 @@ type history struct {
 	mutex        sync.Mutex
 	ids          map[uint64]string
 	acknowledged map[uint64]bool
+	// removed has the sequence numbers of all requests to delete, whatever their outcome.
+	removed map[uint64]bool
 }
 
 func newHistory() *history {
-	return &history{ids: map[uint64]string{}, acknowledged: map[uint64]bool{}}
+	return &history{
+		ids: map[uint64]string{}, acknowledged: map[uint64]bool{}, removed: map[uint64]bool{},
+	}
 }
 
 func (h *history) observe(source string, sequence uint64, id string) {
@@ -41,23 +46,39 @@ func (h *history) acknowledge(sequence uint64, id string) {
 	h.acknowledged[sequence] = true
 }
 
+func (h *history) remove(stream string, first, last uint64) {
+	if stream != streamName {
+		return
+	}
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	for sequence := first; sequence <= last; sequence++ {
+		h.removed[sequence] = true
+	}
+}
+
 // Verify checks that the stream works, and that each replica has every acknowledged message.
 func (w *workload) Verify() {
 	if !harness.Eventually("the stream is available", w.useStream) {
 		return
 	}
-	if !harness.Eventually("the durable consumer is available", w.findConsumer) {
-		return
-	}
+	harness.Eventually("the durable consumer is available", w.findConsumer)
 	// missing has an entry for each server whose replica has been read.
 	missing := map[string][]uint64{}
 	err := harness.Retry(func() error {
+		servers, err := w.findReplicas()
+		if err != nil {
+			return err
+		}
 		// The cluster places a consumer on a random replica, so it takes several to reach all.
 		for range 3 * len(w.clients) {
 			if err := w.readSomeReplica(missing); err != nil {
 				return err
 			}
-			if len(missing) == len(w.clients) && countMissing(missing) == 0 {
+			maps.DeleteFunc(missing, func(server string, _ []uint64) bool {
+				return !slices.Contains(servers, server)
+			})
+			if len(missing) == len(servers) && countMissing(missing) == 0 {
 				return nil
 			}
 		}
@@ -72,19 +93,36 @@ func countMissing(missing map[string][]uint64) int {
 	return len(slices.Concat(slices.Collect(maps.Values(missing))...))
 }
 
-func (w *workload) useStream() error {
-	ctx, cancel := deadline()
-	defer cancel()
-	client := harness.Pick(w.clients)
-	if _, err := client.Stream(ctx, streamName); err != nil {
-		return err
+// findReplicas returns the servers that must have the checked stream.
+func (w *workload) findReplicas() ([]string, error) {
+	if w.change.Load() == nil {
+		return []string{"nats1", "nats2", "nats3"}, nil
 	}
-	return w.publish(client)
+	stream, err := harness.Pick(w.clients).Stream(harness.Timeout(timeout), streamName)
+	if err != nil {
+		return nil, err
+	}
+	cluster := stream.CachedInfo().Cluster
+	servers := []string{cluster.Leader}
+	for _, replica := range cluster.Replicas {
+		if replica.Name != w.change.Load() {
+			servers = append(servers, replica.Name)
+		}
+	}
+	return servers, nil
+}
+
+func (w *workload) useStream() error {
+	c := w.newCall(rand.IntN(len(w.clients)))
+	_, err := c.Stream(c.ctx, streamName)
+	if err == nil {
+		_, err = c.publishChecked("final", fmt.Append(nil, rand.Uint64()))
+	}
+	return err
 }
 
 func (w *workload) findConsumer() error {
-	ctx, cancel := deadline()
-	defer cancel()
+	ctx := harness.Timeout(timeout)
 	_, err := harness.Pick(w.clients).Consumer(ctx, streamName, durable)
 	return err
 }
@@ -92,8 +130,7 @@ func (w *workload) findConsumer() error {
 // readSomeReplica reads the whole stream through a consumer without replicas, which gets its
 // messages from the server that hosts it.
 func (w *workload) readSomeReplica(missing map[string][]uint64) error {
-	ctx, cancel := deadline()
-	defer cancel()
+	ctx := harness.Timeout(timeout)
 	consumer, err := harness.Pick(w.clients).CreateConsumer(ctx, streamName, jetstream.ConsumerConfig{
 		AckPolicy: jetstream.AckNonePolicy, Replicas: 1, MemoryStorage: true,
 	})
@@ -112,6 +149,7 @@ func (w *workload) readSomeReplica(missing map[string][]uint64) error {
 		return err
 	}
 	unseen := maps.Clone(w.history.acknowledged)
+	maps.DeleteFunc(unseen, func(sequence uint64, _ bool) bool { return w.history.removed[sequence] })
 	for message := range batch.Messages() {
 		sequence := harness.Must(message.Metadata()).Sequence.Stream
 		w.history.observe("replica on "+cluster.Leader, sequence, messageID(message.Data()))

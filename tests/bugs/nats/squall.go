@@ -1,0 +1,1 @@
+../../../sim/cli/template/client/squall.go
