@@ -12,6 +12,7 @@ tests![
     power_loss_drops_only_unsynced_writes,
     writes_fail_while_disk_is_full,
     program_failures_are_reported_in_one_line,
+    flood_of_output_is_a_violation,
     network_loss_drops_datagrams,
     shuffled_thread_scheduling_exposes_data_race,
     program_output_can_trigger_fault,
@@ -115,16 +116,20 @@ fn program_failures_are_reported_in_one_line() {
     let expected = "trial on n1 was not ready within 30s (it never listened on port 1, or any \
                     other); it printed nothing";
     assert_eq!(late, expected);
-    let nodes = "[cluster]\nnodes = 1";
-    let flood = sentence("flood", "'flood'", nodes);
-    let expected = "trial on n1 prints more than 64 MiB or 4 million lines; its last lines: ";
-    assert!(flood.starts_with(expected), "{flood}");
     let missing = scenario("'x'", "[cluster]\nnodes = 1").replace("TRIAL", "no-such-server");
     let output = printed("missing", 1, &missing);
     let dirs = "/usr/local/sbin, /usr/local/bin, /usr/sbin, /usr/bin, /sbin, /bin";
     let expected =
         format!("no-such-server is not installed: it is in none of {dirs}, nor on your PATH\n");
     assert_eq!(output, expected);
+}
+
+fn flood_of_output_is_a_violation() {
+    let output = run_ok("flood", 1, &scenario("'flood'", "[cluster]\nnodes = 1"));
+    let violated = &output["outcome"]["ending"]["violated"];
+    assert_eq!(violated["property"], "runs", "{output}");
+    let expected = " on n1 prints more than 64 MiB or 4 million lines; its last lines: ";
+    assert!(violated["sentence"].as_str().is_some_and(|it| it.contains(expected)), "{output}");
 }
 
 fn network_loss_drops_datagrams() {

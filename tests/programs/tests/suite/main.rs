@@ -97,6 +97,25 @@ const MODULES: &[&[Test]] = &[
     workloads::TESTS,
 ];
 
+/// The tests that are ignored because of their cost. `.ci/long slow` runs them.
+const SLOW: &[&str] = &[
+    "basics::flood_of_output_is_a_violation",
+    "code_points::explain_names_the_one_delay_that_a_race_needs",
+    "code_points::hang_suggests_a_yield_point_that_ends_it",
+    "crash_states::chaos_tears_writes_and_the_repro_shrinks",
+    "crash_states::crash_points_lists_each_step_and_why_it_was_skipped",
+    "crash_states::deduplicated_search_has_the_results_of_the_full_one",
+    "crash_states::merged_shards_cover_the_whole_search",
+    "crash_states::search_finds_each_planted_bug",
+    "crash_states::search_says_that_stores_to_a_mapping_are_no_crash_points",
+    "crash_states::second_crash_finds_bug_in_recovery",
+    "crash_states::summary_counts_lossy_crashes_without_a_warning",
+    "crash_states::test_with_a_strategy_keeps_its_find",
+    "disk::go_monitor_wakes_twice_during_each_sync",
+    "ext4::power_loss_leaves_recorded_states",
+    "health::stalls_do_not_use_up_default_timeouts",
+];
+
 fn main() -> ExitCode {
     let arguments = Arguments::from_args();
     #[expect(clippy::disallowed_methods, reason = "configures the tests, not a run")]
@@ -110,6 +129,7 @@ fn main() -> ExitCode {
     for &(module, name, test) in MODULES.iter().copied().flatten() {
         let name = format!("{}::{name}", module.trim_start_matches("traced::"));
         let inapplicable = name.ends_with("_when_root") && !harness::is_root();
+        let is_slow = SLOW.contains(&name.as_str());
         let obstacle = obstacle.clone();
         let trial = Trial::test(name, move || {
             if let Some(obstacle) = obstacle {
@@ -118,7 +138,7 @@ fn main() -> ExitCode {
             test();
             Ok(())
         });
-        trials.push(trial.with_ignored_flag(skip || inapplicable));
+        trials.push(trial.with_ignored_flag(skip || inapplicable || is_slow));
     }
     libtest_mimic::run(&arguments, trials).exit_code()
 }
