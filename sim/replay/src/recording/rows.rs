@@ -57,6 +57,10 @@ impl Recording {
         }
     }
 
+    pub(crate) fn request_count(&self, id: EventId) -> usize {
+        self.folding().requests(id).len()
+    }
+
     /// Names the ends of a row, joined by `arrow`.
     pub(crate) fn locate_row(&self, ends: [Option<NodeId>; 2], arrow: &str) -> String {
         let names: Vec<&str> = ends.into_iter().flatten().map(|id| self.name(id)).collect();

@@ -94,7 +94,12 @@ impl LogFilter {
         let (lines, mut rows) = (recording.log_lines(), Vec::<LogRow>::new());
         // The row of each node's previous line, unless the filter has rejected that line.
         let mut previous = VecMap::<NodeId, usize>::new();
+        let mut faults = recording.fault_events().iter().peekable();
         for (index, line) in lines.iter().enumerate().take_while(|_| !job::is_cancelled()) {
+            // The same line after a fault or a restart is news.
+            while faults.next_if(|fault| **fault <= line.event).is_some() {
+                previous.clear();
+            }
             if !self.matches(line) {
                 previous.remove(&line.node);
             } else if let Some(row) = previous.get(&line.node).map(|at| &mut rows[*at])

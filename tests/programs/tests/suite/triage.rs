@@ -8,6 +8,7 @@ tests![
     sweep_lists_common_traits_and_reopens_every_failure,
     log_pane_parses_filters_and_folds_lines,
     requests_replace_their_packets,
+    operation_before_a_fault_is_a_common_trait,
     shrinking_keeps_one_cause_in_one_group,
 ];
 
@@ -44,6 +45,22 @@ sleep 3 & sleep 1; exec 3<>/dev/tcp/web1/80; wait
 for path in first slow ping ping ping; do
     env printf "GET /$path HTTP/1.1\r\n\r\n" >&3; read -N 42 <&3; sleep 0.1
 done; exit 3''']
+"#;
+
+/// A program that cannot restart after a write. Passing runs write only after their crash.
+const WRITES: &str = r#"
+scenario = { protocol = 'programs', duration = '2s' }
+cluster = { nodes = 1, clients = 1 }
+workload = { mix = { read = 4, write = 1 }, arrivals.even = '10/s' }
+checks = { consistency = 'none', final_reads = false }
+faults = [{ at = '250ms', nodes = 'n1', crash = { down = '10ms', unsynced = 'keep' } }]
+config.client = 'lines'
+config.programs.node.command = ['bash', '-c', '''
+[ -e dirty ] && exit 3
+while read -r line; do
+    [[ $line = *write* ]] && : > dirty
+    [[ $line =~ \"id\":[0-9]+ ]] && echo "{$BASH_REMATCH,\"ok\":null}"
+done''']
 "#;
 
 struct Project(TmpDir);
@@ -156,4 +173,11 @@ fn shrinking_keeps_one_cause_in_one_group() {
     let screen = project.screen("squall-out", "b<Enter>l");
     check(&screen, &["1 failure group in 2 runs", "Repro 1 of 4"], &[]);
     assert_eq!(project.read("known.json").matches("fingerprint").count(), 2);
+}
+
+fn operation_before_a_fault_is_a_common_trait() {
+    let project = Project::new("order", WRITES);
+    project.squall(1, "sweep s.toml --seeds 12 --jobs 1 --no-shrink");
+    let order = "Write, then a crash fault: 7 of 7 failures, 0 of 5 passes";
+    check(&project.squall(0, "replay squall-out"), &[order], &["Read", "operation:"]);
 }

@@ -8,7 +8,7 @@ use crate::tui::browser::sweep::{FAILURE_HEADINGS, Failure, GROUP_HEADINGS, Grou
 use crate::tui::browser::{Browser, Preview};
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
-use squall_engine::event::Event;
+use squall_engine::event::{Event, EventKind};
 use squall_explore::text::{to_single_line, truncate_end, truncate_middle, wrap_words};
 
 const MESSAGE_LINES_MAX: usize = 4;
@@ -142,9 +142,16 @@ fn story_rows(recording: &Recording, width: usize) -> Vec<Row> {
         };
         let front = format!("{mark}{:>9} {:<places$} ", event.at.to_string(), place(event));
         let room = width.saturating_sub(front.chars().count());
-        let text =
-            fit_row(recording, &recording.describe_row(event), recording.new_role(event), room);
-        vec![(front, TextStyle::Dim), (text, tone)]
+        let (text, role) = (recording.describe_row(event), recording.new_role(event));
+        // The lost writes of a crash, and requests that end together, rarely fit on one line.
+        let is_list = event.kind == EventKind::Crash || recording.request_count(event.id) > 1;
+        let lines = if is_list && role.is_none() {
+            wrap_words(&truncate_end(&text, room * 5 / 2), room)
+        } else {
+            vec![fit_row(recording, &text, role, room)]
+        };
+        let fronts = std::iter::once(front).chain(std::iter::repeat(" ".repeat(width - room)));
+        fronts.zip(lines).map(move |(front, line)| vec![(front, TextStyle::Dim), (line, tone)])
     };
-    events.iter().map(row).collect()
+    events.iter().flat_map(row).collect()
 }
