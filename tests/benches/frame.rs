@@ -21,7 +21,7 @@ const SCENARIO: &str = include_str!("../../scenarios/raft/steady.toml");
 const FRAME_COUNT: u64 = 200;
 
 fn main() {
-    bench_keys(bench_open());
+    bench_open();
     bench_frames();
 }
 
@@ -40,7 +40,7 @@ fn record_run(overrides: [&str; 3]) -> Recording {
 }
 
 /// Checks that a run of a million events opens in under two seconds.
-fn bench_open() -> Session<'static> {
+fn bench_open() {
     let start = ThreadTime::now();
     let overrides = ["cluster.nodes=5", "limits.events=1000000", "scenario.duration=600s"];
     let recording = record_run(overrides);
@@ -51,8 +51,8 @@ fn bench_open() -> Session<'static> {
         recording.last_event_id().0,
         view.rows.len()
     );
+    bench_keys(Session::new(recording, view, None));
     assert!(elapsed < Duration::from_secs(2), "a run takes too long to open");
-    Session::new(recording, view, None)
 }
 
 /// The backend of a trace, which cannot run plans.

@@ -15,6 +15,9 @@ use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::EventId;
 use squall_explore::text::{truncate_end, truncate_middle};
 
+/// A frame computes the causal order only of the events that are at most this far from the cursor.
+const CONE_RADIUS: u64 = 100_000;
+
 enum DiagramLine {
     Event(EventId),
     /// A placeholder for the given number of hidden events before the given event.
@@ -36,7 +39,8 @@ pub(crate) fn draw_diagram(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, a
         DiagramLine::Event(id) => Some(*id),
         DiagramLine::Hidden(..) | DiagramLine::TimeGap(_) => None,
     });
-    let shown: Vec<EventId> = shown.collect();
+    let is_near = |id: &EventId| id.0.abs_diff(view.cursor.0) <= CONE_RADIUS;
+    let shown: Vec<EventId> = shown.filter(is_near).collect();
     let (first, last) = (shown.first().copied(), shown.last().copied());
     let first = first.unwrap_or(view.cursor).min(view.cursor);
     let last = last.unwrap_or(view.cursor).max(view.cursor);
@@ -45,7 +49,14 @@ pub(crate) fn draw_diagram(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, a
         match line {
             DiagramLine::Event(id) => {
                 let event = recording.event(*id).expect("rows are events of the run");
-                draw_event_row(canvas, scene, &columns, y, &event, cones.causal_order(*id));
+                draw_event_row(
+                    canvas,
+                    scene,
+                    &columns,
+                    y,
+                    &event,
+                    is_near(id).then(|| cones.causal_order(*id)),
+                );
             }
             DiagramLine::Hidden(count, next) => {
                 draw_lane_lines(canvas, recording, &columns, y, *next, Some('⋮'));
@@ -153,14 +164,15 @@ fn draw_event_row(
     columns: &ColumnLayout,
     y: u16,
     event: &Event,
-    cone: CausalOrder,
+    cone: Option<CausalOrder>,
 ) {
     let recording = scene.recording;
     let (mark, tone) = match cone {
-        CausalOrder::Before => ("<", TextStyle::Bold),
-        CausalOrder::Here => ("▌", TextStyle::Bold),
-        CausalOrder::After => (">", TextStyle::Bold),
-        CausalOrder::Concurrent => (" ", TextStyle::Dim),
+        Some(CausalOrder::Before) => ("<", TextStyle::Bold),
+        Some(CausalOrder::Here) => ("▌", TextStyle::Bold),
+        Some(CausalOrder::After) => (">", TextStyle::Bold),
+        Some(CausalOrder::Concurrent) => (" ", TextStyle::Dim),
+        None => ("?", TextStyle::Plain),
     };
     let (numbers, times) = (columns.id_width, columns.time_width);
     let (id, at) = (event.id.to_string(), event.at.to_string());
@@ -180,7 +192,7 @@ fn draw_event_row(
     let text =
         fit_row(recording, &text, role_change, width.saturating_sub(2 * usize::from(is_evidence)));
     let tone = match (cone, event.kind) {
-        (CausalOrder::Here, _) => TextStyle::Cursor,
+        (Some(CausalOrder::Here), _) => TextStyle::Cursor,
         (_, kind) if is_fault(kind) => TextStyle::Fault,
         _ if recording.has_novel_line(event.id) => TextStyle::Changed,
         _ => tone,
