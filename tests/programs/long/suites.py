@@ -90,7 +90,7 @@ def search(arguments: list[str], directory: Path) -> Result:
     failures = re.findall(pattern, found.output, re.MULTILINE | re.DOTALL)
     replays = [run(shlex.split(command), directory) for _, command in failures]
     return {
-        "hits": sum(int(count) for count, _ in failures),
+        "hits": max((int(count) for count, _ in failures), default=0),
         "runs": int(total[1].replace(",", "")),
         "cpu": found.cpu,
         "code": found.code,
@@ -106,10 +106,12 @@ def build_kernels() -> list[str]:
     overlay, names = {str(source / "leaks.go"): str(HERE / "leaks.go")}, []
     for path in sorted(source.glob("*[0-9].go")):
         text = path.read_text().replace("runtime.Gosched()", "_ = runtime.Gosched")
+        if '"sync"' in text:
+            text = text.replace("sync.Mutex", "Mutex") + "\nvar _ sync.Locker\n"
         head, lookup, body = text.partition("pprof.Lookup(")
         body = re.sub(r"\n\tfor i := 0; i <=? \d+;", "\n\tfor i := 0; i < 1;", body, count=1)
-        body, count = re.subn(r"prof\.WriteTo\(os\.Stdout, 2\)", "checkLeaks(prof, os.Stdout)", body)
-        assert count > 0, f"{path} writes no profile"
+        body = body.replace("prof.WriteTo(os.Stdout, 2)", "checkLeaks(prof, os.Stdout)")
+        assert "checkLeaks" in body, f"{path} writes no profile"
         overlay[str(path)] = str(WORK / "kernels" / path.name)
         Path(overlay[str(path)]).write_text(head + lookup + body)
         names += re.findall(r'register\("(\w+)"', text)

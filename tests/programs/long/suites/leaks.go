@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"runtime/pprof"
+	"sync"
 	"time"
 )
 
@@ -14,4 +15,11 @@ func checkLeaks(profile *pprof.Profile, out io.Writer) {
 	if profile.Count() > 0 {
 		os.Exit(7)
 	}
+}
+
+// Mutex replaces sync.Mutex in the kernels. A small object without pointers shares its allocation
+// with others, which keep it reachable and so hide a leak from the profile.
+type Mutex struct {
+	sync.Mutex
+	_ *byte
 }
