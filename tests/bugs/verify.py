@@ -19,7 +19,15 @@ from functools import partial
 from pathlib import Path
 
 from build import build, run
-from campaign import BUGS, INTERRUPTED, Record, Target, classify, read_lines, wait_within
+from campaign import (
+    BUGS,
+    INTERRUPTED,
+    Record,
+    Target,
+    classify,
+    read_lines,
+    wait_within,
+)
 from catalogue import HERE, Bug
 
 sys.path.append(str(HERE.parent / "programs/long"))
