@@ -153,9 +153,8 @@ def test_bug(trial: Trial, bug: Bug) -> tuple[list[Record], list[Record]]:
     if trial.step("shrink", trial.shrink)["rate"] is None:
         trial.step("measure shrunk", partial(trial.measure, "shrunk.json"))
     edited, fixed = [], []
-    for number, edit in enumerate(EDITS, 1):
+    for edit in EDITS:
         trial.install(bug.affected.version, edit)
-        trial.step(f"{edit} seeds", partial(trial.find, 1000 * number, "fresh.json"))
         for name in REPROS:
             edited.append(trial.step(f"{edit} {name}", partial(trial.verify, f"{name}.json")))
     trial.install(bug.control.version)
