@@ -33,7 +33,8 @@ from catalogue import HERE, Bug
 sys.path.append(str(HERE.parent / "programs/long"))
 from benchmark import open_task_clock
 
-DEFAULT_BUGS = ["wal-21", "diskqueue-28", "http-36026", "goredis-2339", "goredis-3295"]
+# diskqueue-28 is cheaper than raft-695, but its fixed version has other bugs with the same symptom.
+DEFAULT_BUGS = ["http-36026", "wal-21", "goredis-2339", "goredis-3295", "raft-695"]
 CPU_SECONDS_MAX = 300
 # Each edit is inserted after ANCHOR, which runs once for each request.
 ANCHOR = "var request Request\n"
