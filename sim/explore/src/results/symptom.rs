@@ -125,9 +125,36 @@ pub(crate) fn is_same_cause(stored: &str, current: &str) -> bool {
     }
     let is_stored = |cause| strip_line_and_column(stored) == strip_line_and_column(cause);
     is_stored(current)
+        || differs_only_in_project_path(stored, strip_line_and_column(current))
         || current.rsplit_once(FUNCTION_SEPARATOR).is_some_and(|(before, _)| is_stored(before))
         || message_raised_in_squall(stored)
             .is_some_and(|message| message_raised_in_squall(current).unwrap_or(current) == message)
+}
+
+/// Up to 0.1.3, programs saw the project at its path on the host, which a stored cause may quote.
+fn differs_only_in_project_path(stored: &str, current: &str) -> bool {
+    const PLACE: &str = "/squall-project";
+    if stored.contains(PLACE) {
+        return false;
+    }
+    let mut stored_words = strip_line_and_column(stored).split(' ').peekable();
+    let mut has_path = false;
+    for word in current.split(' ') {
+        let Some(old) = stored_words.next() else { return false };
+        let path = word.split_once(PLACE);
+        has_path |= path.is_some();
+        // A path of another length moves the place at which a long cause is truncated.
+        let is_truncated = |text: &str| text != "…" && text.ends_with('…');
+        if has_path && (is_truncated(word) || (is_truncated(old) && stored_words.peek().is_none()))
+        {
+            return true;
+        }
+        let is_moved = |(before, after)| old.starts_with(before) && old.ends_with(after);
+        if old != word && !path.is_some_and(|parts| old == "…" || is_moved(parts)) {
+            return false;
+        }
+    }
+    has_path && stored_words.next().is_none()
 }
 
 #[cfg(test)]
@@ -209,6 +236,22 @@ mod tests {
         assert!(!is_same_cause(stored, "divide by zero at src/lib.rs:7:5"));
         assert!(is_same_cause("full at src/a.rs", "full at src/a.rs:4:9"));
         assert!(!is_same_cause("full at src/a.rs", "full at src/b.rs:4:9"));
+    }
+
+    #[test]
+    fn cause_with_the_host_path_of_the_project_still_matches() {
+        let current = "cannot open '/squall-project/a.db': locked";
+        for (stored, want) in [
+            ("cannot open '/src/shop/a.db': locked", true),
+            ("cannot open … locked", true),
+            ("cannot open '/src/shop/a.db': lo…", true),
+            ("cannot open '/src/shop/b.db': locked", false),
+            ("cannot open '/src/shop/a.db': corrupt", false),
+            ("cannot open '/src/shop/a.db': locked twice", false),
+            ("cannot open '/squall-project/old/a.db': locked", false),
+        ] {
+            assert_eq!(is_same_cause(stored, current), want, "{stored}");
+        }
     }
 
     #[test]
