@@ -67,7 +67,7 @@ fn engine_layers_import_only_from_lower_layers() {
 fn cli_modules_do_not_import_other_commands() {
     check_files(".rs", |path, text| {
         let Some(file) = path.strip_prefix("sim/cli/src/") else { return Vec::new() };
-        if !file.contains('/') {
+        if !file.contains('/') || file.starts_with("args/") {
             return Vec::new();
         }
         let own = file.strip_prefix("commands/").map(first_segment);

@@ -147,7 +147,7 @@ pub trait Protocol: Sized + 'static {
         request: Request<Self::Model>,
         cluster: &Cluster<'_>,
     ) -> (NodeId, <Self::Node as Node>::Message) {
-        const { assert!(!has_clients::<Self::Model>(), "a protocol with clients needs `fn ask`") }
+        const { assert!(!has_clients::<Self::Model>(), "a protocol with clients needs `ask`") }
         let _ = (request, cluster);
         unreachable!("a model without operations has no requests")
     }
@@ -166,7 +166,7 @@ pub trait Protocol: Sized + 'static {
     /// Extracts the reply from a message sent to a client. Returns `None` if the message is not a
     /// reply. Required unless the model is [`NoClients`].
     fn answer(message: <Self::Node as Node>::Message) -> Option<Reply<Self::Model>> {
-        const { assert!(!has_clients::<Self::Model>(), "a protocol with clients needs `fn answer`") }
+        const { assert!(!has_clients::<Self::Model>(), "a protocol with clients needs `answer`") }
         let _ = message;
         None
     }
