@@ -79,10 +79,13 @@ impl<'a, F: FnMut(&str)> RunProgress<'a, F> {
         }
         self.next_update = now + self.interval;
         self.has_shown = true;
-        // Final reads can continue past the scenario's duration.
-        let simulated = format_duration(simulated_ns.min(self.duration_ns));
-        let duration = format_duration(self.duration_ns);
-        (self.show)(&format!("seed {}: {simulated} of {duration} simulated", self.seed));
+        let [simulated, duration] = [simulated_ns, self.duration_ns].map(format_duration);
+        let state = match simulated_ns {
+            0 => "starting".to_string(),
+            _ if simulated_ns <= self.duration_ns => format!("{simulated} of {duration} simulated"),
+            _ => format!("{simulated} simulated, extended for the final checks"),
+        };
+        (self.show)(&format!("seed {}: {state}", self.seed));
     }
 }
 
@@ -147,6 +150,12 @@ mod tests {
             stderr_of_run(true, &[100, 3_000, 3_100, 3_200]),
             "\r\x1b[2Kseed 7: 2 s of 10 s simulated\r\x1b[2Kseed 7: 4 s of 10 s simulated\r\x1b[2K"
         );
+    }
+
+    #[test]
+    fn extended_run_does_not_look_finished() {
+        let stderr = stderr_of_run(false, &[&[0; 11][..], &[30_000]].concat());
+        assert_eq!(stderr, "seed 7: 12 s simulated, extended for the final checks\n");
     }
 
     #[test]

@@ -294,6 +294,14 @@ impl<'a, 'b> Selector<'a, 'b> {
         let loses_data =
             |event: &BufferedEvent| event.kind == EventKind::Crash && notes(event).next().is_some();
         self.propose(Rank::Essential, self.before_focus(loses_data).into_iter().take(2));
+        // The lost writes of a program usually belong to the operation that its crash interrupted.
+        if index.has_programs
+            && let Some(&crash) = self.before_focus(loses_data).first()
+        {
+            let earlier = index.history.iter().rev().filter(|call| call.invoked < crash).take(RARE);
+            let open = earlier.filter(|call| call.completed.is_none_or(|end| crash < end));
+            self.propose(Rank::Essential, open.map(|call| call.invoked).take(2));
+        }
         // A node can also stop by itself, and then no fault explains its restart.
         let is_halt = |event: &BufferedEvent| {
             event.kind == EventKind::Crash

@@ -12,6 +12,7 @@ use ratatui::buffer::Buffer;
 use squall_engine::ids::EventId;
 use squall_explore::sweep::KnownFailures;
 use std::cell::Cell;
+use std::mem::replace;
 use std::path::PathBuf;
 use std::time::Duration;
 use subcommand::Subcommand;
@@ -19,6 +20,8 @@ use sweep::{Failure, Group, SweepListing};
 
 /// How often the directory of a running sweep is read again.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// How many earlier previews are kept, because loading one can take minutes.
+const RECENT_MAX: usize = 6;
 const DEFAULT_BASELINE: &str = "known.json";
 
 /// An interactive list of the failures of a sweep.
@@ -35,8 +38,9 @@ pub struct Browser<'a> {
     /// The failure and the repro to which `preview` belongs.
     previewed: Option<(Failure, PathBuf)>,
     pub(crate) preview: Preview,
+    recent: Vec<((Failure, PathBuf), Box<PreparedRun>)>,
     /// Whether the user is waiting to replay the run that is being loaded.
-    is_opening: bool,
+    pub(crate) is_opening: bool,
     /// The first visible line of the preview. Rendering limits it.
     pub(crate) scroll: Cell<usize>,
     pub(crate) command: Option<Subcommand>,
@@ -72,6 +76,7 @@ impl<'a> Browser<'a> {
             failure: None,
             previewed: None,
             preview: Preview::Missing(String::new()),
+            recent: Vec::new(),
             is_opening: false,
             scroll: Cell::new(0),
             command: None,
@@ -104,6 +109,7 @@ impl<'a> Browser<'a> {
                     self.add_to_baseline(path);
                 }
             }
+            Key::Char('?') => self.remark = Some("see `squall help guide triage`".to_string()),
             Key::Char('q') => return KeyOutcome::Quit,
             Key::Char('j') | Key::Down => self.move_by(1),
             Key::Char('k') | Key::Up => self.move_by(-1),
@@ -136,10 +142,12 @@ impl<'a> Browser<'a> {
             None => (&mut self.group, self.sweep.groups.len()),
         };
         *at = at.saturating_add_signed(by).min(count.saturating_sub(1));
+        self.is_opening = false;
         self.command.take_if(|command| !command.is_running());
     }
 
     fn escape(&mut self) {
+        self.is_opening = false;
         match (&self.command, &self.preview) {
             (Some(command), _) if command.is_running() => command.stop(),
             (Some(_), _) => self.command = None,
@@ -213,13 +221,31 @@ impl<'a> Browser<'a> {
         true
     }
 
+    /// Keeps the current preview for later. Returns true if that of `wanted` was kept earlier.
+    fn switch_preview(&mut self, wanted: Option<(Failure, PathBuf)>) -> bool {
+        let kept = self.recent.iter().position(|(key, _)| Some(key) == wanted.as_ref());
+        let next = match kept {
+            Some(index) => Preview::Ready(self.recent.remove(index).1),
+            None => Preview::Missing(String::new()),
+        };
+        let previous = (replace(&mut self.previewed, wanted), replace(&mut self.preview, next));
+        if let (Some(key), Preview::Ready(run)) = previous {
+            self.recent.insert(0, (key, run));
+            self.recent.truncate(RECENT_MAX);
+        }
+        self.scroll.set(0);
+        kept.is_some()
+    }
+
     /// Loads the selected run. Returns true while that changes the screen.
     fn poll_preview(&mut self, timeout: Duration) -> bool {
         let wanted = self.selected().map(|(_, it)| (it.clone(), it.repro().to_path_buf()));
         if let Some((_, path)) = wanted.clone()
             && wanted != self.previewed
         {
-            (self.previewed, self.scroll) = (wanted, Cell::new(0));
+            if self.switch_preview(wanted) {
+                return true;
+            }
             self.preview = Preview::Loading(self.worker.submit(move |backend| {
                 let loaded = backend.load(&path)?;
                 let rows = crate::View::new(&loaded.recording, "").rows.to_vec();
@@ -241,7 +267,7 @@ impl App<'static> for Browser<'_> {
 
     fn press(&mut self, key: Key, page: u16) -> KeyOutcome {
         let Some(session) = &mut self.session else {
-            (self.remark, self.is_opening) = (None, false);
+            self.remark = None;
             return self.handle_key(key, page.into());
         };
         match session.press(key, page) {
@@ -260,6 +286,7 @@ impl App<'static> for Browser<'_> {
             command.poll(timeout);
             // Shrinking again rewrites a repro under the same name.
             self.previewed.take_if(|(it, path)| !command.is_running() && it.small_path == *path);
+            self.recent.retain(|((it, path), _)| it.small_path != *path);
             is_stale = true;
         }
         is_stale |= self.poll_preview(timeout);

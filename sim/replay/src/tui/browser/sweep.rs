@@ -1,6 +1,7 @@
 //! Reads the directory of a sweep, and formats its groups and failures as lines.
 
 use squall_check::markup::{format_count, format_number};
+use squall_engine::sorted::VecSet;
 use squall_explore::RunVerdict;
 use squall_explore::sweep::failures::{CommonTrait, DIRECTORY, FailureIndex};
 use squall_explore::sweep::{Finding, KnownFailures, SweepStatus, read_summary};
@@ -30,6 +31,8 @@ pub(crate) struct Group {
     pub(crate) common: Vec<CommonTrait>,
     /// The repros of `findings`, followed by the runs as they were found.
     pub(crate) failures: Vec<Failure>,
+    /// The seeds of the runs as they were found.
+    seeds: VecSet<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,7 +100,8 @@ impl Group {
                 &run.sentence,
             ));
         }
-        Ok(Group { findings, scenario_runs, common: index.common_traits(own), failures })
+        let seeds = index.failures(own).iter().map(|run| run.seed).collect();
+        Ok(Group { seeds, findings, scenario_runs, common: index.common_traits(own), failures })
     }
 
     pub(crate) fn is_new(&self) -> bool {
@@ -155,6 +159,23 @@ impl SweepListing {
         })
     }
 
+    /// Names the other groups in which seeds of `group` fail. A run continues after an assertion.
+    pub(crate) fn describe_overlaps(&self, group: &Group) -> Vec<String> {
+        let (own, mut lines) = (&group.findings[0], Vec::new());
+        for (number, other) in (1..).zip(&self.groups) {
+            let Finding { scenario, signature, cause, .. } = &other.findings[0];
+            if *scenario != own.scenario || (signature, cause) == (&own.signature, &own.cause) {
+                continue;
+            }
+            let shared = group.seeds.iter().filter(|seed| other.seeds.contains(*seed)).count();
+            if shared > 0 {
+                let all = format_count(group.seeds.len() as u64, "seed");
+                lines.push(format!("also in group {number}: {shared} of {all}"));
+            }
+        }
+        lines
+    }
+
     pub(crate) fn mark_known(&mut self, known: &KnownFailures) {
         for group in &mut self.groups {
             let is_known = group.findings.iter().all(|finding| known.covers(finding));
@@ -169,7 +190,12 @@ impl SweepListing {
             lines.push(group.line());
             let common = group.common.iter().map(|it| format!("{}: {}", it.description, it.counts));
             let repro = shell_quote_path(&group.failures[0].repro().to_string_lossy());
-            lines.extend(common.chain([repro]).map(|it| format!("    {}", to_single_line(&it))));
+            lines.extend(
+                common
+                    .chain(self.describe_overlaps(group))
+                    .chain([repro])
+                    .map(|it| format!("    {}", to_single_line(&it))),
+            );
         }
         lines
     }

@@ -28,6 +28,9 @@ pub(crate) fn render_browser(browser: &Browser<'_>, size: (u16, u16), theme: The
                 (format!("add this group to the baseline: {path}▌"), TextStyle::Bold)
             }
             (_, Some(remark)) => (to_single_line(remark), TextStyle::Bold),
+            _ if browser.is_opening && matches!(browser.preview, Preview::Loading(_)) => {
+                ("the replay opens once the run is loaded".to_string(), TextStyle::Bold)
+            }
             _ => (hints, TextStyle::Dim),
         };
         canvas.draw_text(1, size.1 - 1, &text, tone);
@@ -44,16 +47,17 @@ fn draw_list(canvas: &mut Canvas<'_>, browser: &Browser<'_>, group: &Group) -> u
     canvas.draw_rule(1, 0, width, &format!("{name} {} of {count}", at + 1));
     canvas.draw_text(2, 2, headings, TextStyle::Dim);
     let height = count.min(usize::from(canvas.height()) / 4);
+    let room = usize::from(width) - 3;
     let first = at.saturating_sub(height / 2).min(count - height);
     for (y, index) in (3..).zip(first..first + height) {
         let (line, tone) = match browser.failure {
-            Some(_) => (group.failures[index].line.clone(), TextStyle::Plain),
+            Some(_) => (truncate_end(&group.failures[index].line, room), TextStyle::Plain),
             None if groups[index].is_new() => (groups[index].line(), TextStyle::Plain),
             None => (groups[index].line(), TextStyle::Dim),
         };
         let (mark, tone) = if index == at { ('▌', TextStyle::Cursor) } else { (' ', tone) };
         canvas.draw_glyph(0, y, mark, TextStyle::Bold);
-        canvas.draw_text(2, y, &truncate_middle(&line, usize::from(width) - 3), tone);
+        canvas.draw_text(2, y, &truncate_middle(&line, room), tone);
     }
     3 + height as u16
 }
@@ -74,7 +78,7 @@ fn draw_preview(
         }
         None => {
             let heading = format!("{} · {}", own.signature, own.scenario);
-            (heading, preview_rows(&browser.preview, group, failure, width))
+            (heading, preview_rows(browser, group, failure, width))
         }
     };
     let hidden = rows.len().saturating_sub(area.height.into());
@@ -92,7 +96,8 @@ fn break_line(line: &str, width: usize, tone: TextStyle) -> Vec<Row> {
     characters.chunks(width).map(|part| vec![(part.iter().collect(), tone)]).collect()
 }
 
-fn preview_rows(preview: &Preview, group: &Group, failure: &Failure, width: usize) -> Vec<Row> {
+fn preview_rows(browser: &Browser<'_>, group: &Group, failure: &Failure, width: usize) -> Vec<Row> {
+    let preview = &browser.preview;
     let heading = |text: &str| vec![(text.to_string(), TextStyle::Bold)];
     let message = match preview {
         Preview::Ready(run) => run.0.recording.violation().map_or_else(
@@ -109,7 +114,14 @@ fn preview_rows(preview: &Preview, group: &Group, failure: &Failure, width: usiz
         let text = truncate_middle(&to_single_line(&common.description), room);
         rows.push(vec![plain_span(format!(" {text}: ")), (common.counts.clone(), TextStyle::Dim)]);
     }
-    rows.push(heading("Story"));
+    let overlaps = browser.sweep.describe_overlaps(group).join("; ");
+    rows.extend(break_line(&overlaps, width, TextStyle::Dim));
+    rows.push(match preview {
+        Preview::Ready(run) => {
+            heading(&format!("Story of seed {}", run.0.recording.header.plan.seed))
+        }
+        _ => heading("Story"),
+    });
     let mut notes = vec![failure.repro().display().to_string()];
     match preview {
         Preview::Loading(task) => rows.push(vec![plain_span(task.describe(" loading"))]),
