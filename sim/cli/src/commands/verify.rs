@@ -29,7 +29,8 @@ pub(crate) struct VerifyArgs {
     /// Repros, or directories of repros such as the results of a sweep.
     #[arg(value_name = "REPRO|DIR", required = true)]
     paths: Vec<String>,
-    /// Store in each repro how often its variants fail. Use this on a build that has the bug.
+    /// Store in each repro how often its variants fail. Use this on a build that has the bug. It
+    /// runs one variant at a time.
     #[arg(long, conflicts_with_all = ["out", "jobs"], help_heading = heading::ANALYSIS)]
     measure: bool,
     /// Stop starting the variants of a repro after this long.

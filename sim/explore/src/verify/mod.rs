@@ -137,13 +137,28 @@ pub fn verify(
         let mut runs = pool.run(&plans).into_iter();
         for (family, plan) in batch {
             if !state.is_complete() {
-                state.record(family, true, plan.and_then(|_| runs.next().expect("a run per plan")));
+                let run = plan.and_then(|_| runs.next().expect("a run per plan"));
+                state.record(family, true, run.and_then(|run| add_late_results(executor, run)));
             }
         }
     }
     let verdict = state.verdict();
     let Verifier { same_failure, other_failure, runs, passed, before, .. } = state;
     Ok(Verification { verdict, failure: same_failure.or(other_failure), runs, passed, before })
+}
+
+/// Repeats a run with its history if all its operations may have succeeded in its extension, which
+/// the statistics omit.
+fn add_late_results(
+    executor: &mut Executor<'_>,
+    run: FinishedRun,
+) -> Result<FinishedRun, PlanError> {
+    let stats = &run.report.outcome.stats;
+    let has_pending = stats.operations() < stats.called;
+    if stats.ok == 0 && has_pending && executor.subject().starts_programs() {
+        return executor.run(run.plan, None);
+    }
+    Ok(run)
 }
 
 struct Verifier<'a> {

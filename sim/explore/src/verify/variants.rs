@@ -164,7 +164,9 @@ impl<'a> Variants<'a> {
         if !has_faults && !self.base.faults.is_empty() && applies(Waiver::NoFaults) {
             return Some("no fault took effect".to_string());
         }
-        if is_unserved(&run.report) && applies(Waiver::NoOperations) {
+        let mut workload = run.report.history.iter().take(outcome.stats.called as usize);
+        let is_served_late = workload.any(|call| call.answer.is_some());
+        if is_unserved(&run.report) && !is_served_late && applies(Waiver::NoOperations) {
             return Some("no operation succeeded".to_string());
         }
         // `no-packets` also depends on `checks.sometimes`, so the fresh coverage decides it.

@@ -242,6 +242,10 @@ impl Validator<'_> {
                 _ if self.args.iter().filter(|it| *it == name).count() > 1 => {
                     "is already an argument of the model"
                 }
+                Argument::Key if self.model.as_ref().is_some_and(|it| !it.writes()) => {
+                    "would select one of several objects, which the model takes for one; \
+                     use a fixed name"
+                }
                 Argument::Range(_) if argument.bounds().is_none() => {
                     "needs a range such as `1..100`"
                 }
@@ -327,6 +331,13 @@ impl Validator<'_> {
         let Declaration { result, fails, absent, .. } = self.declaration;
         if result.as_ref().is_some_and(|it| !it.is_empty() && !it.starts_with('/')) {
             return self.error(&["result"], "`result` must be a JSON pointer, such as `/total`");
+        }
+        let is_observed =
+            result.is_some() || self.model.is_some() || !self.config.final_checks.is_empty();
+        if self.declaration.idempotent && !is_observed {
+            let message = "`idempotent` needs `result`, `model` or a final check, to notice a \
+                           second effect";
+            return self.error(&["idempotent"], message);
         }
         for (key, statuses) in [("fails", fails), ("absent", absent)] {
             if let Some(status) = statuses.iter().find(|status| !(200..600).contains(*status)) {

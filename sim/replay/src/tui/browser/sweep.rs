@@ -100,7 +100,7 @@ impl Group {
                 &run.sentence,
             ));
         }
-        let seeds = index.failures(own).iter().map(|run| run.seed).collect();
+        let seeds = index.failures(own).map(|run| run.seed).collect();
         Ok(Group { seeds, findings, scenario_runs, common: index.common_traits(own), failures })
     }
 
