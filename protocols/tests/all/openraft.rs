@@ -9,11 +9,13 @@ fn partition_scenario() -> Check {
 }
 
 #[test]
+#[ignore = "slow; `.ci/long slow` runs it"]
 fn properties_hold_under_partitions_crashes_and_loss() {
     partition_scenario().seeds(0..2).twice_every(2).holds();
 }
 
 #[test]
+#[ignore = "slow; `.ci/long slow` runs it"]
 fn lagging_server_receives_snapshot() {
     let required_marks = "checks.sometimes=[\"snapshot-taken\", \"snapshot-installed\"]";
     let scenario = partition_scenario().set("config.snapshot_every=20").set(required_marks);

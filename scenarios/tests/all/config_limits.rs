@@ -183,6 +183,7 @@ fn check_setting(
 }
 
 #[test]
+#[ignore = "slow; `.ci/long slow` runs it"]
 fn extreme_values_are_rejected_or_run_safely() {
     let catalogue = catalogue();
     let protocols: BTreeSet<&str> =

@@ -15,6 +15,7 @@ pub(super) fn explain(error: &clap::Error, args: &[OsString]) -> Option<String> 
             let name = error.get(ContextKind::InvalidSubcommand)?.to_string();
             let advice = match words[..] {
                 ["help", page] if has_page(page) => suggest(&format!("squall help guide {page}")),
+                ["version"] => suggest("squall --version"),
                 _ if error.get(ContextKind::SuggestedSubcommand).is_some() => return None,
                 [first, ..] | ["help", first] if first == name => advise_command(&name),
                 _ => return None,
@@ -41,7 +42,6 @@ fn advise_command(name: &str) -> String {
         ("test", _) => "`squall run FILE` tests a scenario or a Compose project, and \
                         `squall exec COMMAND` runs your existing tests"
             .to_string(),
-        ("version", _) => suggest("squall --version"),
         (_, Some(command)) => suggest(&format!("squall {command}")),
         _ if name.contains(['/', '.']) => suggest(&format!("squall run {}", shell_quote(name))),
         _ => "`squall --help` lists the commands".to_string(),

@@ -79,7 +79,7 @@ fn discarding_every_run_is_vacuous() {
 
 #[test]
 fn half_of_the_runs_may_be_discarded() {
-    let check = crash("any", "for_good = true");
+    let check = crash("random 1", "for_good = true");
     let (discarded, kept): (Vec<_>, Vec<_>) =
         check.clone().outcomes().partition(|(_, outcome)| outcome.is_discarded());
     let with_discarded = |count| {

@@ -22,6 +22,7 @@ fn one_bug_forms_one_group_and_its_dropped_message_is_a_fault() {
 }
 
 #[test]
+#[ignore = "slow; `.ci/long slow` runs it"]
 fn baseline_with_the_unmerged_signature_still_matches() {
     let dir = TempDir::new("merged-baseline");
     // Release b5eac9a wrote the first fingerprint for seed 8.

@@ -30,6 +30,7 @@ fn late_trigger_shrinks_to_the_fingerprint_of_an_early_one() {
 }
 
 #[test]
+#[ignore = "slow; `.ci/long slow` runs it"]
 fn baseline_from_before_trigger_counts_were_lowered_still_matches() {
     let output = sweep_late_crash("late-trigger-stored", "2ba3ff5ceb04f93b");
     assert_eq!(output.exit, 0, "{}", output.out);
