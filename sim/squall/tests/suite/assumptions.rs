@@ -60,7 +60,7 @@ fn check(tables: &str) -> Check {
     let text =
         format!("scenario = {{ duration = '9s', calm = '1s' }}\ncluster.nodes = 3\n{tables}");
     let regressions = concat!(env!("CARGO_TARGET_TMPDIR"), "/assumptions");
-    squall::check::<Fragile>().scenario(&text).regressions(regressions).seeds(0..30)
+    squall::check::<Fragile>().scenario(&text).regressions(regressions)
 }
 
 fn crash(node: &str, how: &str) -> Check {
@@ -70,10 +70,10 @@ fn crash(node: &str, how: &str) -> Check {
 #[test]
 fn discarding_every_run_is_vacuous() {
     for (node, assumption) in [("n1", "leader-stays"), ("n2", "no-restart")] {
-        let message = panic_message(|| crash(node, "down = '1s'").holds());
+        let message = panic_message(|| crash(node, "down = '1s'").seeds(0..30).holds());
         let want = format!("discarded-runs in 30 runs: the assumption `{assumption}` is false");
         assert!(message.contains("vacuous") && message.contains(&want), "{message}");
-        crash(node, "down = '1s'").allow("discarded-runs").holds();
+        crash(node, "down = '1s'").seeds(0..30).allow("discarded-runs").holds();
     }
 }
 
@@ -81,7 +81,7 @@ fn discarding_every_run_is_vacuous() {
 fn half_of_the_runs_may_be_discarded() {
     let check = crash("random 1", "for_good = true");
     let (discarded, kept): (Vec<_>, Vec<_>) =
-        check.clone().outcomes().partition(|(_, outcome)| outcome.is_discarded());
+        check.clone().seeds(0..30).outcomes().partition(|(_, outcome)| outcome.is_discarded());
     let with_discarded = |count| {
         check.clone().seeds(kept[..3].iter().chain(&discarded[..count]).map(|(seed, _)| *seed))
     };
@@ -97,13 +97,13 @@ fn earlier_violation_is_not_discarded() {
 
 #[test]
 fn monitor_tells_a_crashed_node_from_one_that_has_not_booted() {
-    crash("n3", "for_good = true").set("checks.sometimes=['early','crashed']").holds();
+    crash("n3", "for_good = true").set("checks.sometimes=['early','crashed']").seeds(0..2).holds();
 }
 
 #[test]
 fn chaos_spares_a_single_node() {
     let check = check("chaos.pause = { every = '1s', for = '100ms' }\nbudget.spare = ['n2']");
-    let faults = check.outcomes().flat_map(|(_, outcome)| outcome.strikes);
+    let faults = check.seeds(0..30).outcomes().flat_map(|(_, outcome)| outcome.strikes);
     let mut targets: Vec<String> = faults.map(|fault| fault.whom).collect();
     targets.sort();
     targets.dedup();

@@ -59,10 +59,11 @@ fn no_placeholder_or_debug_markers_remain() {
     let patterns = ["todo!", "unimplemented!", "dbg!"].map(|name| format!("{name}("));
     check_files(".rs", |path, text| source_scan::find_occurrences(path, text, &patterns));
     let patterns = [concat!("#[", "ignore"), concat!("FIX", "ME"), concat!("TO", "DO")];
-    // A test that another test starts in a subprocess does run.
+    // A test that another test starts in a subprocess does run, and so does one of `.ci/long`.
     let started_by_other_test = concat!("#[", "ignore = \"runs in a subprocess\"]");
+    let slow = concat!("#[", "ignore = \"slow; `.ci/long slow` runs it\"]");
     check_files(".rs", |path, text| {
-        let text = &text.replace(started_by_other_test, "");
+        let text = &text.replace(started_by_other_test, "").replace(slow, "");
         source_scan::find_occurrences(path, text, &patterns.map(str::to_string))
     });
 }
