@@ -114,6 +114,16 @@ const SLOW: &[&str] = &[
     "disk::go_monitor_wakes_twice_during_each_sync",
     "ext4::power_loss_leaves_recorded_states",
     "health::stalls_do_not_use_up_default_timeouts",
+    "inspect::sweep_resumes_only_unreported_failures_of_its_scenario",
+    "maelstrom::broadcast_and_set_workloads_detect_lost_elements",
+    "maelstrom::counter_workloads_detect_wrong_sums",
+    "maelstrom::lin_kv_and_kafka_workloads_detect_planted_bugs",
+    "maelstrom::transaction_workloads_detect_isolation_anomalies",
+    "sites::guided_search_crashes_between_two_rare_writes",
+    "sites::guided_search_stalls_at_an_infrequent_syscall",
+    "snapshots::copies_keep_the_state_of_the_kernel",
+    "snapshots::guided_branches_continue_from_a_snapshot",
+    "snapshots::searches_have_the_same_results_with_snapshots",
 ];
 
 fn main() -> ExitCode {
