@@ -72,7 +72,13 @@ pub(crate) fn open(
             text
         }
         Contents::Rewritten(rewrite) => {
-            let real = read_kernel_file(cx)?;
+            // A process may always read its own files, so the kernel need not check that. Servers
+            // poll them, and opening and closing one in the thread takes five more stops.
+            let is_plain_read = flags & (libc::O_ACCMODE | libc::O_CREAT | libc::O_TRUNC) == 0;
+            let real = match path.strip_prefix("self/") {
+                Some(name) if is_plain_read => read_as_tracer(cx, &format!("{}/{name}", cx.pid.0))?,
+                _ => read_kernel_file(cx)?,
+            };
             rewrite(cx.node, &real).ok_or(Errno::IO)?
         }
     };
@@ -109,9 +115,17 @@ fn read_kernel_file(cx: &mut Context<'_>) -> Result<String, Failure> {
     read_text(copy?)
 }
 
+fn read_as_tracer(cx: &Context<'_>, path: &str) -> Result<String, Failure> {
+    let root = cx.node.sandbox.as_ref().ok_or(Errno::IO)?.root();
+    let flags = OFlags::RDONLY | OFlags::CLOEXEC;
+    read_text(openat(root, format!("proc/{path}"), flags, Mode::empty())?)
+}
+
 fn read_text(file: OwnedFd) -> Result<String, Failure> {
-    let mut bytes = Vec::new();
+    let mut bytes = Vec::with_capacity(1000);
+    // `take` keeps `read_to_end` from asking for the file's size, which `/proc` does not know.
     File::from(file)
+        .take(u64::MAX)
         .read_to_end(&mut bytes)
         .map_err(|error| Errno::from_io_error(&error).unwrap_or(Errno::IO))?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
@@ -157,11 +171,9 @@ pub(crate) fn refresh(cx: &mut Context<'_>, fd: Fd, offset: Option<u64>) -> Resu
         Contents::Generated(text) => text,
         Contents::Rewritten(rewrite) => {
             // The tracer opens the file, because the program may have no free descriptor.
-            let root = cx.node.sandbox.as_ref().ok_or(Errno::IO)?.root();
-            let flags = OFlags::RDONLY | OFlags::CLOEXEC;
-            let real = match openat(root, format!("proc/{path}"), flags, Mode::empty()) {
-                Err(Errno::NOENT) => return fail(Errno::SRCH),
-                real => read_text(real?)?,
+            let real = match read_as_tracer(cx, &path) {
+                Err(Failure::Errno(Errno::NOENT)) => return fail(Errno::SRCH),
+                real => real?,
             };
             rewrite(cx.node, &real).ok_or(Errno::IO)?
         }

@@ -19,12 +19,16 @@ const MAX_ENTRIES: usize = 2048;
 const MAX_WIDTH: usize = 64;
 
 /// Directories that stay empty in a node, because their contents change with the host's activity.
-const VOLATILE: [&str; 7] = [
+const VOLATILE: [&str; 11] = [
     "/run/containerd",
+    "/run/containers",
     "/run/docker",
     "/run/systemd",
     "/run/udev",
     "/run/user",
+    "/var/cache/man",
+    "/var/lib/containerd",
+    "/var/lib/containers",
     "/var/lib/docker",
     "/var/tmp",
 ];
