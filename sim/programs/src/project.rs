@@ -1,7 +1,7 @@
 //! Maps the paths in a plan to the files of this host, or of an archive.
 //!
 //! The *project* is the working directory. Plans and nodes name it [`PLACE`], its parent
-//! `PLACE-up1`, and so on. A plan with [`SOURCE_KEY`] takes its files from elsewhere, so each
+//! `PLACE-up`, and so on. A plan with [`SOURCE_KEY`] takes its files from elsewhere, so each
 //! method of the subject calls [`enter`] before it looks at a file.
 
 use crate::needs::cache_root;
@@ -62,7 +62,8 @@ pub(crate) fn directory() -> PathBuf {
 
 /// Returns the project and its ancestors, each after the path that plans have for it.
 fn places() -> Vec<(PathBuf, PathBuf)> {
-    let name = |level| if level == 0 { PLACE.to_string() } else { format!("{PLACE}-up{level}") };
+    // The names have no digit, because the cause of a failure omits every word with one.
+    let name = |level| format!("{PLACE}{}", "-up".repeat(level));
     directory().ancestors().enumerate().map(|(up, path)| (name(up).into(), path.into())).collect()
 }
 

@@ -141,7 +141,8 @@ fn differs_only_in_project_path(stored: &str, current: &str) -> bool {
     let mut has_path = false;
     for word in current.split(' ') {
         let Some(old) = stored_words.next() else { return false };
-        let path = word.split_once(PLACE);
+        let path =
+            word.split_once(PLACE).map(|(before, after)| (before, after.trim_start_matches("-up")));
         has_path |= path.is_some();
         // A path of another length moves the place at which a long cause is truncated.
         let is_truncated = |text: &str| text != "…" && text.ends_with('…');
@@ -252,6 +253,8 @@ mod tests {
         ] {
             assert_eq!(is_same_cause(stored, current), want, "{stored}");
         }
+        let above = normalize_message("no /squall-project-up-up/a.db");
+        assert!(is_same_cause("no /src/a.db", &above));
     }
 
     #[test]
