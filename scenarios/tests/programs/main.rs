@@ -45,6 +45,12 @@ fn server_trials(skip: bool) -> impl IntoIterator<Item = Trial> {
     trials.map(|trial| trial.with_ignored_flag(skip))
 }
 
+/// `.ci/long slow` runs these tests.
+fn slow_trials() -> impl IntoIterator<Item = Trial> {
+    let trials = trials![operations::verify_counts_operations_that_succeed_late,];
+    trials.map(|trial| trial.with_ignored_flag(true))
+}
+
 fn container_trials() -> impl IntoIterator<Item = Trial> {
     trials![
         containers::files_outlast_all_faults_but_those_that_recreate,
@@ -144,6 +150,6 @@ fn main() -> ExitCode {
     let skip = !required && is_tracing_forbidden();
     let traced = traced.into_iter().chain(container_trials());
     let trials = untraced_trials().chain(traced.map(|trial| trial.with_ignored_flag(skip)));
-    let trials = trials.chain(server_trials(skip));
+    let trials = trials.chain(server_trials(skip)).chain(slow_trials());
     libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
 }

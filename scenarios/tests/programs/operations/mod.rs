@@ -1,6 +1,6 @@
 //! Tests `[config.operations]` on a small HTTP service with planted bugs, and on a client program.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -104,6 +104,20 @@ pub(crate) fn repeated_creation_is_found_in_a_list_and_by_its_result() {
         project.expect("run it.toml --seed 1 BUG=ignores-key", 1, &[text]);
         project.expect("run it.toml --seed 1", 0, &[]);
     }
+}
+
+/// The run is so short that each operation completes only in its extension.
+pub(crate) fn verify_counts_operations_that_succeed_late() {
+    let project = Project::with_operations("late", ORDERS);
+    let short = "--set scenario.duration=1ms --set scenario.calm=0s --set chaos={}";
+    project.expect(&format!("run it.toml --seed 1 {short} BUG=ignores-key --pin it.json"), 1, &[]);
+    let path = project.0.join("it.json");
+    let fixed = fs::read_to_string(&path).expect("the repro exists").replace("ignores-key", "");
+    let mut repro: Value = serde_json::from_str(&fixed).expect("valid JSON");
+    repro["variants"] = json!({ "family": "reseeded", "runs": 10, "failing": 10, "at_least": 0.5 });
+    repro["origin"]["text"] = "".into();
+    fs::write(path, repro.to_string()).expect("cannot write the repro");
+    project.expect("verify it.json", 0, &["FIXED"]);
 }
 
 pub(crate) fn acknowledged_order_is_read_back_after_a_triggered_crash() {

@@ -31,13 +31,13 @@ pub(crate) struct VerifyArgs {
     paths: Vec<String>,
     /// Store in each repro how often its variants fail. Use this on a build that has the bug. It
     /// runs one variant at a time.
-    #[arg(long, conflicts_with_all = ["out", "jobs"], help_heading = heading::ANALYSIS)]
+    #[arg(long, conflicts_with = "out", help_heading = heading::ANALYSIS)]
     measure: bool,
     /// Stop starting the variants of a repro after this long.
     #[arg(long = "for", value_name = "TIME", default_value = "10m")]
     #[arg(help_heading = heading::EXECUTION)]
     time_limit: String,
-    /// The number of parallel runs; by default one per core. Does not affect the result.
+    /// The most runs in parallel; by default one per core. Does not affect the result.
     #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
     jobs: Option<usize>,
     #[command(flatten)]
@@ -272,7 +272,9 @@ impl Case<'_> {
         if let Some((symptom, again)) = symptom.zip(again) {
             console.print_line(&format!("  {symptom}"))?;
             console.print_line(&format!("{}   {again}", paint.bold("again")))?;
-        } else if result.verdict == Verdict::Unmeasured {
+        } else if result.verdict == Verdict::Unmeasured
+            || result.verdict == Verdict::OutOfTime && verify::needs_measuring(&self.repro)
+        {
             let command = format_measure_command(self.path, console);
             console.print_line(&format!("  on a build that has the bug, run: {command}{flags}"))?;
         }

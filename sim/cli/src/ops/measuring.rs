@@ -47,7 +47,7 @@ impl Measurement<'_> {
             store_measurement(path, &repro)?;
         }
         // The budget is often too small for real programs, and their old build is soon gone.
-        if repro.variants.is_none() && subject.starts_programs() {
+        if verify::needs_measuring(&repro) && subject.starts_programs() {
             let command = format_measure_command(path, console);
             console.eprint_line(&format!("to verify a fix later, run this before it: {command}"));
         }

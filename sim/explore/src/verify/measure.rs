@@ -18,6 +18,9 @@ const SELECTION_FAILURES: u32 = 3;
 const SELECTION_RUNS_MAX: u32 = 300;
 /// A measurement ends after this many failures. The bound is then at least a fifth of the rate.
 const ESTIMATION_FAILURES: u32 = 10;
+/// With fewer failures than this, a bound can be a fiftieth of the rate, and verifying that much
+/// slower.
+const USEFUL_FAILURES: u32 = 5;
 /// The most variants that recheck a stale repro.
 const RECHECK_RUNS_MAX: u32 = 60;
 /// The budget for rechecking a repro of real programs.
@@ -55,7 +58,9 @@ impl Recheck {
     #[must_use]
     pub fn describe_passes(&self) -> String {
         let Recheck { runs, passed, .. } = self;
-        format!("{passed} of {runs} variants pass, and none has the recorded failure")
+        let others =
+            if passed < runs { " (the others fail differently or test nothing)" } else { "" };
+        format!("{passed} of {runs} variants pass{others}, and none has the recorded failure")
     }
 }
 
@@ -63,7 +68,7 @@ impl Recheck {
 /// family fails in the same way, or to `None` if the budget gives no bound.
 ///
 /// The budget is half the cost of `earlier_runs` runs like `failure`. Rust nodes get at least
-/// `BRIEF_COST`.
+/// `BRIEF_COST`. Real programs get up to three times the budget while few variants have failed.
 pub fn measure(
     executor: &mut Executor<'_>,
     repro: &mut StoredRepro,
@@ -74,7 +79,8 @@ pub fn measure(
     repro.cause = failure.symptom().and_then(|symptom| symptom.cause);
     repro.variants = None;
     let run_cost = executor.subject().cost(failure.report.outcome.events) + SETUP_COST;
-    let least = if executor.subject().starts_programs() { 0 } else { BRIEF_COST };
+    let has_programs = executor.subject().starts_programs();
+    let least = if has_programs { 0 } else { BRIEF_COST };
     let budget = (run_cost.saturating_mul(earlier_runs) / 2).max(least);
     if budget / run_cost < RUNS_MIN {
         return;
@@ -82,14 +88,21 @@ pub fn measure(
     let variants = Variants::new(executor.subject(), repro);
     let Some(family) = select_family(executor, &variants, budget / 2, stop) else { return };
     let mut counts = Counts::new(family);
+    let extended = if has_programs { (budget / 2).saturating_mul(5) } else { budget / 2 };
     while counts.failing < ESTIMATION_FAILURES
         && counts.runs < MEASURED_RUNS_MAX
-        && counts.cost < budget / 2
+        && counts.cost < if counts.failing < USEFUL_FAILURES { extended } else { budget / 2 }
         && !stop()
     {
         run_next(executor, &variants, Sample::Estimation, &mut counts);
     }
     repro.variants = FailureRate::new(family, counts.failing, counts.runs);
+}
+
+/// Returns true if a repro has no rate, or one that a longer measurement would improve greatly.
+#[must_use]
+pub fn needs_measuring(repro: &StoredRepro) -> bool {
+    repro.variants.as_ref().is_none_or(|rate| rate.failing < USEFUL_FAILURES)
 }
 
 /// Spends the same cost on each family, and returns the one with the most failures, if it has any.

@@ -7,7 +7,7 @@ mod measure;
 mod variants;
 
 pub(crate) use measure::recheck;
-pub use measure::{Recheck, measure};
+pub use measure::{Recheck, measure, needs_measuring};
 
 use crate::repro::{FailureRate, Family, StoredRepro};
 use crate::{Coverage, Executor, FinishedRun, WorkerPool};
