@@ -14,22 +14,40 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # A Linux binary needs the glibc of its runner or a later one, so these are not the latest.
-        runner: [ubuntu-22.04, ubuntu-22.04-arm, macos-latest]
+        # A Linux binary needs the glibc that it was built with, so Linux builds in a container with 2.35.
+        # The container is privileged, because the training of `.ci/optimise` runs real programs.
+        include:
+          - { runner: ubuntu-24.04, image: "ubuntu:22.04" }
+          - { runner: ubuntu-24.04-arm, image: "ubuntu:22.04" }
+          - { runner: macos-latest, image: "" }
     runs-on: ${{ matrix.runner }}
+    container:
+      image: ${{ matrix.image }}
+      options: --privileged
     steps:
+      - name: Install the tools that the container lacks
+        if: matrix.image
+        env:
+          DEBIAN_FRONTEND: noninteractive
+        run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends ca-certificates curl gcc git libc6-dev nginx \
+            python3 redis-server
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: rustup toolchain install stable --profile minimal --no-self-update
+      - uses: dtolnay/rust-toolchain@stable
+        with:
+          components: llvm-tools
       - name: Build the archive
         run: .ci/release
       - name: Compare the golden digests
-        run: .ci/golden target/release/squall
+        run: .ci/golden target/*/dist/squall
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.runner }}
-          path: target/dist/*
+          path: target/archive/*
           if-no-files-found: error
 
   draft:
