@@ -86,8 +86,8 @@ fn trace_trivial_program() -> Result<(), Error> {
 
 fn remedy(error: &Error) -> &'static str {
     let sysctls: &[Sysctl] = match error {
-        Error::Platform => return "run squall on Linux on x86-64",
-        Error::OldKernel(_) => return "upgrade to Linux 5.12 or later",
+        Error::Platform => return "run squall on Linux on x86-64, or on Arm with 4 KiB pages",
+        Error::OldKernel(_) => return "upgrade the kernel",
         Error::Exec { .. } => return "install coreutils",
         Error::Namespaces(_) => &NAMESPACE_SYSCTLS,
         Error::Ptrace(_) => &PTRACE_SYSCTLS,

@@ -8,11 +8,11 @@ use std::fmt::Display;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The host is not Linux on x86-64.
-    #[error("they need Linux on x86-64")]
+    /// The host has an unsupported operating system, architecture or page size.
+    #[error("they need Linux on x86-64, or on 64-bit Arm with pages of 4 KiB")]
     Platform,
     /// The host's kernel lacks a feature.
-    #[error("they need Linux 5.12 or later: {0}")]
+    #[error("they need Linux {version} or later: {0}", version = crate::portability::OLDEST_LINUX)]
     OldKernel(String),
     /// The host forbids user namespaces, or mounts in them.
     #[error("namespaces: {0}")]

@@ -22,10 +22,7 @@
 //!
 //! The tracer is the simulator's own executable, whose `main` must call [`take_part`] first.
 
-#![cfg_attr(
-    not(all(target_os = "linux", target_arch = "x86_64")),
-    allow(dead_code, unused_imports)
-)]
+#![cfg_attr(not(can_trace), allow(dead_code, unused_imports))]
 
 mod client;
 mod coverage_report;
@@ -43,45 +40,44 @@ mod net;
 pub mod portability;
 mod random;
 
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-#[path = "arch/x86_64/mod.rs"]
+#[cfg(can_trace)]
 mod arch;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod coverage;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod dump;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod keep;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod node;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod procfs;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod ptrace;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod sandbox;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod sections;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod server;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod snapshot;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod stack;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod storage;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod syscall;
 
 #[doc(hidden)]
 pub use client::Reuse;
 pub use client::{Tracer, TracerHandle};
 pub use error::Error;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 pub use syscall::table::refused_syscalls;
 
 /// Returns empty lists, because this platform cannot trace programs.
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+#[cfg(not(can_trace))]
 #[must_use]
 pub fn refused_syscalls() -> [Vec<&'static str>; 2] {
     Default::default()
@@ -94,11 +90,11 @@ const MARKER: &str = "--squall-tracer";
 /// returns `None` immediately.
 #[must_use]
 pub fn take_part() -> Option<std::process::ExitCode> {
-    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    #[cfg(can_trace)]
     if std::env::args_os().nth(1).is_some_and(|argument| argument == MARKER) {
         return Some(server::serve());
     } else if std::env::args_os().nth(1).is_some_and(|it| it == portability::CPUID_MARKER) {
-        arch::cpu_model::exit_if_cpuid_faults();
+        arch::cpu_model::exit_if_fixed();
         return Some(std::process::ExitCode::FAILURE);
     }
     None

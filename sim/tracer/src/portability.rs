@@ -10,6 +10,13 @@ use std::process::Command;
 /// The command-line argument that makes the executable test CPUID faulting.
 pub(crate) const CPUID_MARKER: &str = "--squall-cpuid";
 
+const IS_ARM: bool = cfg!(target_arch = "aarch64");
+pub(crate) const OLDEST_LINUX: &str = if IS_ARM { "6.12" } else { "5.12" };
+/// The architecture of the images that this host can run.
+pub const IMAGE_ARCHITECTURE: &str = if IS_ARM { "arm64" } else { "amd64" };
+pub const DYNAMIC_LOADER: &str =
+    if IS_ARM { "/lib/ld-linux-aarch64.so.1" } else { "/lib64/ld-linux-x86-64.so.2" };
+
 /// The files that nodes without an image see.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct HostFiles {
@@ -46,14 +53,14 @@ pub struct Archive {
 impl Archive {
     /// Unpacks an archive into the cache of images. Returns its index and the text of its repro.
     pub fn load(path: &Path, cache: &Path) -> io::Result<(Archive, String)> {
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(can_trace)]
         return crate::image::cache::load_packed(path, cache);
-        #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
-        Err(io::Error::other(format!("{:?} needs Linux on x86-64", (path, cache))))
+        #[cfg(not(can_trace))]
+        Err(io::Error::other(format!("{:?} needs Linux on x86-64 or Arm", (path, cache))))
     }
 
     pub fn image(&self, name: &str) -> io::Result<Image> {
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(can_trace)]
         if let Some((_, directory)) = self.images.iter().find(|(other, _)| other == name) {
             return crate::image::cache::read_image(directory);
         }
@@ -109,18 +116,18 @@ pub struct PackRequest {
 /// Returns the properties of this host that can change a run, by name.
 #[must_use]
 pub fn host_facts() -> Vec<(&'static str, String)> {
-    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    #[cfg(can_trace)]
     return vec![
         ("kernel", rustix::system::uname().release().to_string_lossy().into_owned()),
         ("processor", crate::arch::cpu_model::describe_host()),
         ("limits", crate::sandbox::describe_lowered_limits()),
         ("user", format!("uid {}", rustix::process::geteuid().as_raw())),
     ];
-    #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+    #[cfg(not(can_trace))]
     Vec::new()
 }
 
-/// Tests in a subprocess whether the tracer can intercept `cpuid`.
+/// Tests in a subprocess whether the tracer can intercept `cpuid`. Arm does not need that.
 #[must_use]
 pub fn has_cpuid_faulting() -> bool {
     Command::new("/proc/self/exe").arg(CPUID_MARKER).output().is_ok_and(|it| it.status.success())

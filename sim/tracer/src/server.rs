@@ -81,7 +81,6 @@ impl Server {
             vdso: Vdso::read()?,
             handles: HandleListener::bind(&host.scratch().join("handles"))?,
             pid_namespace_depth: status.nspid.map_or(1, |ids| ids.len()),
-            cpuid: RefCell::default(),
             files: RefCell::default(),
             coverage: RefCell::new(settings.measures_coverage.then(Coverage::default)),
             settings,

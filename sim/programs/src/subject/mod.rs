@@ -344,6 +344,7 @@ fn start_run<P: ProgramProtocol>(
     purpose: Purpose,
     tracker: Option<&Rc<dyn HandlerTracker>>,
 ) -> Result<StartedRun<P>, PlanError> {
+    moving::check_architecture(plan)?;
     require_installed(check_needs(plan))?;
     let SplitPlan {
         mut plan,

@@ -10,19 +10,22 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use squall::engine::plan::Plan;
 use squall::engine::subject::{PlanError, Portability, RecordFn, ReproParts};
-use squall_tracer::portability::{has_cpuid_faulting, host_facts};
+use squall_tracer::portability::{DYNAMIC_LOADER, has_cpuid_faulting, host_facts};
 use std::collections::BTreeMap;
+use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 pub(super) const HOST_KEY: &str = "host";
-/// The dynamic loader changes with each build of the C library.
-const LOADER: &str = "/lib64/ld-linux-x86-64.so.2";
+/// The architecture of a plan that records none.
+const DEFAULT_ARCHITECTURE: &str = "x86_64";
 
 /// The value of [`HOST_KEY`] in `plan.config`. It has no effect on the run.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct RecordedHost {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    architecture: Option<String>,
     facts: BTreeMap<String, String>,
     /// Whether the plan names no program, script, copy, mount or image by a path of its host.
     relative_paths: bool,
@@ -41,7 +44,8 @@ fn current_facts(config: &Value) -> BTreeMap<String, String> {
     let mut facts: BTreeMap<_, _> =
         FACTS.iter().map(|it| (it.0.to_string(), it.1.clone())).collect();
     if project::archive().is_none() && has_images(config).contains(&false) {
-        facts.insert("C library".to_string(), cached_checksum(LOADER));
+        // The dynamic loader changes with each build of the C library.
+        facts.insert("C library".to_string(), cached_checksum(DYNAMIC_LOADER));
     }
     facts
 }
@@ -54,10 +58,25 @@ pub(super) fn record_host(config: &mut Value) {
         && !has_images(config).contains(&true)
         && replace_directory(&text, &directory, "") != text;
     config[HOST_KEY] = json!(RecordedHost {
+        architecture: (ARCH != DEFAULT_ARCHITECTURE).then(|| ARCH.to_string()),
         facts: current_facts(config),
         relative_paths: named_files(config, &text).iter().all(|path| path.starts_with(PLACE)),
         directory: is_named.then_some(directory),
     });
+}
+
+/// Refuses a plan of another architecture. Its programs would make other syscalls here, so a pass
+/// would say nothing about the recorded failure.
+pub(super) fn check_architecture(plan: &Plan) -> Result<(), PlanError> {
+    let recorded = plan.config[HOST_KEY]["architecture"].as_str().unwrap_or(DEFAULT_ARCHITECTURE);
+    if recorded == ARCH {
+        return Ok(());
+    }
+    Err(PlanError(format!(
+        "the repro was recorded on {recorded}, and this host is {ARCH}; run it on an {recorded} \
+         machine or in a full emulator, open its trace with `squall replay`, or sweep its \
+         scenario here for a new repro"
+    )))
 }
 
 /// Returns the JSON text of the settings in `config` that can refer to input files.
@@ -216,6 +235,7 @@ impl<P: ProgramProtocol> Portability for ProgramSubject<P> {
         record: &mut RecordFn<'_>,
     ) -> Result<Vec<String>, PlanError> {
         let _files = project::enter(&plan.config)?;
+        check_architecture(plan)?;
         let (split, mut plan) = (SplitPlan::new(plan)?, plan.clone());
         record_host(&mut plan.config);
         packing::pack(&plan, &split, &all_configs::<P>(&split.plan), archive, record)

@@ -1,11 +1,11 @@
 //! Starts a tracer process and exchanges requests and responses with it.
 
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod affinity;
 mod cache;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 pub(crate) mod id_maps;
-#[cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), path = "unsupported.rs")]
+#[cfg_attr(not(can_trace), path = "unsupported.rs")]
 mod process;
 
 use crate::error::{During, Error};

@@ -30,6 +30,7 @@ pub(super) struct Process {
 
 impl Process {
     pub(super) fn start(settings: &Settings) -> Result<Process, Error> {
+        crate::arch::cpu_model::check_host()?;
         let pin = Pin::acquire();
         // In its own process group, the tracer does not receive the terminal's SIGINT.
         let mut child = Command::new("/proc/self/exe")

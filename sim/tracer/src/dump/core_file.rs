@@ -1,12 +1,13 @@
-//! Writes an ELF core file for x86-64, like that of the kernel; see core(5). Memory that the
+//! Writes an ELF core file, like that of the kernel; see core(5). Memory that the
 //! process has not touched becomes holes, and unchanged parts of files are left to those files.
 
 use super::Writer;
 use super::process::StoppedThread;
+use crate::arch::ELF_MACHINE;
 use crate::stack::Mapping;
 use elf::abi::{
-    EM_X86_64, ET_CORE, NT_AUXV, NT_FILE, NT_PRFPREG, NT_PRPSINFO, NT_PRSTATUS, PF_R, PF_W, PF_X,
-    PT_LOAD, PT_NOTE,
+    ET_CORE, NT_AUXV, NT_FILE, NT_PRFPREG, NT_PRPSINFO, NT_PRSTATUS, PF_R, PF_W, PF_X, PT_LOAD,
+    PT_NOTE,
 };
 use std::fs::{self, File};
 use std::io;
@@ -143,7 +144,7 @@ impl Memory {
 fn file_header(segments: u16) -> Vec<u8> {
     // 64 bits, little-endian, version 1.
     let mut header = b"\x7fELF\x02\x01\x01\0\0\0\0\0\0\0\0\0".to_vec();
-    header.extend(bytemuck::bytes_of(&[ET_CORE, EM_X86_64, 1, 0]));
+    header.extend(bytemuck::bytes_of(&[ET_CORE, ELF_MACHINE, 1, 0]));
     // The entry point, and the offsets of the program headers and the section headers.
     header.extend(bytemuck::bytes_of(&[0, u64::from(HEADER_SIZE), 0]));
     header.extend(bytemuck::bytes_of(&[0, 0, HEADER_SIZE, SEGMENT_HEADER_SIZE, segments, 0, 0, 0]));
@@ -168,8 +169,9 @@ fn notes(process: &CoreProcess<'_>) -> io::Result<Vec<u8>> {
     push(NT_PRPSINFO, &process_info(process));
     for thread in &process.threads {
         push(NT_PRSTATUS, &thread_status(thread, process.signal));
-        if let Ok(registers) = thread.tracee.floating_point_registers() {
-            push(NT_PRFPREG, &registers);
+        let mut registers = [0; 1024];
+        if let Ok(size) = thread.tracee.read_register_set(NT_PRFPREG, &mut registers) {
+            push(NT_PRFPREG, &registers[..size]);
         }
     }
     push(NT_AUXV, &fs::read(format!("/proc/{}/auxv", process.host_tid))?);
@@ -194,14 +196,13 @@ fn process_info(process: &CoreProcess<'_>) -> [u8; 136] {
 }
 
 /// Returns a `struct elf_prstatus` with `pr_info.si_signo`, `pr_cursig`, `pr_pid` and `pr_reg`.
-fn thread_status(thread: &StoppedThread, signal: i32) -> [u8; 336] {
-    let mut status = [0; _];
+fn thread_status(thread: &StoppedThread, signal: i32) -> Vec<u8> {
+    let mut status = [0; 112];
     let registers = thread.tracee.registers().unwrap_or_default();
     set_field(&mut status, 0, 4, &signal.to_le_bytes());
     set_field(&mut status, 12, 2, &signal.to_le_bytes());
     set_field(&mut status, 32, 4, &thread.tid.to_le_bytes());
-    set_field(&mut status, 112, 216, bytemuck::bytes_of(&registers.0));
-    status
+    [&status[..], bytemuck::cast_slice(&registers.0), &[0; 8]].concat()
 }
 
 /// Returns the contents of `NT_FILE`: the count and the page size, then the addresses and the page

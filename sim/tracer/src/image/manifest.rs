@@ -2,11 +2,11 @@
 
 use super::source::{Source, is_hash};
 use super::{HealthCheck, ImageConfig, invalid};
+use crate::portability::IMAGE_ARCHITECTURE;
 use serde_json::Value;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-const PLATFORM: &str = "linux/amd64";
 /// The annotations that name an entry of an OCI index.
 const NAME_ANNOTATIONS: [&str; 2] =
     ["org.opencontainers.image.ref.name", "io.containerd.image.name"];
@@ -43,8 +43,9 @@ impl Manifest {
         let config = source.read_text(&config_name)?;
         let parsed = parse(&config_name, &config)?;
         let platform = platform_of(&parsed);
-        if platform != PLATFORM {
-            return invalid(format!("it is for {platform}, and squall runs only {PLATFORM}"));
+        // The repro in an archive of another architecture is refused later, with a remedy.
+        if !is_native(&platform) && !super::pack::is_packed(&config) {
+            return refuse_platforms(&platform);
         }
         let hashes = list(&parsed["rootfs"]["diff_ids"]).iter().map(hash_in);
         let hashes = hashes.collect::<io::Result<Vec<_>>>()?;
@@ -86,6 +87,14 @@ fn strings(value: &Value) -> io::Result<Vec<String>> {
 
 fn platform_of(value: &Value) -> String {
     ["os", "architecture"].map(|key| value[key].as_str().unwrap_or("unknown")).join("/")
+}
+
+fn is_native(platform: &str) -> bool {
+    platform.strip_prefix("linux/") == Some(IMAGE_ARCHITECTURE)
+}
+
+fn refuse_platforms<T>(found: &str) -> io::Result<T> {
+    invalid(format!("it is for {found}, and this host runs only linux/{IMAGE_ARCHITECTURE}"))
 }
 
 fn hash_in(digest: &Value) -> io::Result<String> {
@@ -149,10 +158,10 @@ fn find_in_index(source: &Source, mut tag: Option<&str>) -> io::Result<(String, 
     for _ in 0..DEPTH_MAX {
         let entries = select(list(&document["manifests"]), tag.take(), &names_of)?;
         let platform = |entry: &&Value| platform_of(&entry["platform"]);
-        let fits = |entry: &&Value| entry["platform"].is_null() || platform(entry) == PLATFORM;
+        let fits = |entry: &&Value| entry["platform"].is_null() || is_native(&platform(entry));
         let Some(entry) = entries.iter().copied().find(fits) else {
             let platforms = entries.iter().map(platform).collect::<Vec<_>>().join(", ");
-            return invalid(format!("it is for {platforms}, and squall runs only {PLATFORM}"));
+            return refuse_platforms(&platforms);
         };
         if entries.iter().filter(|entry| entry["platform"].is_null()).count() > 1 {
             return invalid("it has several images without distinct tags");

@@ -3,21 +3,21 @@
 //! [`Image::load`] verifies an image and unpacks it into a cache. An image is untrusted input: its
 //! layers are applied to a tree in memory, and only the finished tree is written to the host.
 
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 pub(crate) mod cache;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod export;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod host_copy;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod layers;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod manifest;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 pub(crate) mod pack;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod source;
-#[cfg(all(test, target_os = "linux", target_arch = "x86_64"))]
+#[cfg(all(test, can_trace))]
 mod tests;
 
 use std::io;
@@ -93,11 +93,11 @@ impl Image {
     /// # Errors
     /// If the image cannot be read, is malformed, exceeds a limit or is for another platform.
     pub fn load(location: Location<'_>, cache: &Path) -> io::Result<Image> {
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(can_trace)]
         return cache::Cache::open(cache, crate::client::id_maps::describe())?.load(location);
-        #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+        #[cfg(not(can_trace))]
         Err(io::Error::other(format!(
-            "{location:?} needs Linux on x86-64 to be unpacked into {}",
+            "{location:?} needs Linux on x86-64 or Arm to be unpacked into {}",
             cache.display()
         )))
     }
@@ -108,10 +108,10 @@ impl Image {
     /// If the image has no such user.
     #[doc(hidden)]
     pub fn find_ids(&self, user: Option<&str>) -> io::Result<(u32, u32)> {
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(can_trace)]
         return crate::sandbox::find_ids_in_image(&self.directory, user).map_err(io::Error::other);
-        #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
-        invalid(format!("{user:?} in {} needs Linux on x86-64", self.digest))
+        #[cfg(not(can_trace))]
+        invalid(format!("{user:?} in {} needs Linux on x86-64 or Arm", self.digest))
     }
 
     /// Returns the host's path of a file in the image. Symbolic links are followed within the
@@ -150,10 +150,10 @@ impl HostCopy {
     /// # Errors
     /// If a file cannot be read, or `source` exceeds the limits of an image.
     pub fn load(source: &Path, owner: (u32, u32), cache: &Path) -> io::Result<HostCopy> {
-        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        #[cfg(can_trace)]
         return host_copy::load(source, owner, cache);
-        #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
-        invalid(format!("{:?} needs Linux on x86-64", (source, owner, cache)))
+        #[cfg(not(can_trace))]
+        invalid(format!("{:?} needs Linux on x86-64 or Arm", (source, owner, cache)))
     }
 }
 

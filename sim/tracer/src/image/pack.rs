@@ -74,7 +74,8 @@ pub(crate) fn write(request: &PackRequest, host: &Host) -> io::Result<Vec<UsedFi
         let original = cached.and_then(|it| fs::read_to_string(it.join(CONFIG)).ok());
         let original: Value = serde_json::from_str(original.as_deref().unwrap_or("{}"))?;
         let config = json!({
-            "os": "linux", "architecture": "amd64", "config": original["config"], PACKED_KEY: true,
+            "os": "linux", "architecture": crate::portability::IMAGE_ARCHITECTURE,
+            "config": original["config"], PACKED_KEY: true,
             "rootfs": { "type": "layers", "diff_ids": [format!("sha256:{digest}")] },
         });
         let config = config.to_string();

@@ -5,6 +5,7 @@ use super::cache::{Cache, read_directories};
 use super::layers::Limits;
 use super::source::hash;
 use super::{Image, Location};
+use crate::portability::IMAGE_ARCHITECTURE as NATIVE;
 use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
@@ -57,7 +58,7 @@ fn zstd(bytes: &[u8]) -> Vec<u8> {
 
 fn config(layers: &[Vec<u8>]) -> Value {
     let ids: Vec<String> = layers.iter().map(|it| format!("sha256:{}", hash(it))).collect();
-    json!({"os": "linux", "architecture": "amd64", "rootfs": {"diff_ids": ids}})
+    json!({"os": "linux", "architecture": NATIVE, "rootfs": {"diff_ids": ids}})
 }
 
 /// A directory with a cache, an OCI layout, and the file `outside/file` that must not change.
@@ -282,17 +283,21 @@ fn index_selects_by_tag_and_platform() {
         entry["annotations"] = json!({"org.opencontainers.image.ref.name": tag});
         entry
     };
-    let mut platforms = [entry("arm64", "v2"), entry("amd64", "v2")];
-    platforms[0]["platform"] = json!({"os": "linux", "architecture": "arm64"});
-    platforms[1]["platform"] = json!({"os": "linux", "architecture": "amd64"});
+    let mut platforms = [entry("s390x", "v2"), entry(NATIVE, "v2")];
+    platforms[0]["platform"] = json!({"os": "linux", "architecture": "s390x"});
+    platforms[1]["platform"] = json!({"os": "linux", "architecture": NATIVE});
     let mut nested = fixture.blob(json!({"manifests": platforms}).to_string().as_bytes());
     nested["annotations"] = platforms[0]["annotations"].clone();
-    fixture.write_index(&[entry("amd64", "v1"), nested, entry("arm64", "v3")]);
+    fixture.write_index(&[entry(NATIVE, "v1"), nested, entry("s390x", "v3")]);
     let load = |tag| {
         fixture.load_from("layout", tag, Limits::DEFAULT).map_or_else(|it| it, |it| list_image(&it))
     };
-    assert_eq!([load(Some("v1")), load(Some("v2"))], ["v1=amd64", "v2=amd64"]);
-    assert_eq!(load(Some("v3")), "it is for linux/arm64, and squall runs only linux/amd64");
+    assert_eq!(
+        [load(Some("v1")), load(Some("v2"))],
+        ["v1=", "v2="].map(|it| it.to_owned() + NATIVE)
+    );
+    let refusal = format!("it is for linux/s390x, and this host runs only linux/{NATIVE}");
+    assert_eq!(load(Some("v3")), refusal);
     assert_eq!(load(Some("v4")), "it has no image `v4`; its tags are: v1, v2, v3");
     assert_eq!(load(None), "it has several images; append a colon and one of: v1, v2, v3");
 }

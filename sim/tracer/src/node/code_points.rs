@@ -10,10 +10,10 @@ use super::delay_script::Site;
 use super::dispatch::Flow;
 use super::process::Tid;
 use super::run::Turn;
-use crate::arch::{BREAKPOINT, Call, can_have_breakpoint};
+use crate::arch::{BREAKPOINT, BREAKPOINT_CODE, Call, CodeUnit, can_have_breakpoint};
 use crate::error::{During, Error};
 use crate::ipc::{Boot, CodePoint};
-use crate::ptrace::{Address, Failure, checked};
+use crate::ptrace::{Failure, checked};
 use crate::stack::{Mapping, ProcessCode};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
@@ -66,8 +66,8 @@ impl Point {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Breakpoint {
     address: u64,
-    /// The byte of code that the breakpoint has replaced.
-    original: u8,
+    /// The code that the breakpoint has replaced.
+    original: CodeUnit,
     /// The index in `Node::points`.
     point: usize,
 }
@@ -170,13 +170,12 @@ impl Node {
         let original = if let Some(existing) = self.breakpoints_at(tid, address).first() {
             existing.original
         } else {
-            let code = tracee.read_array(Address::new(address), 3).unwrap_or_default();
-            if !can_have_breakpoint(&code) {
+            if !can_have_breakpoint(&tracee.read_code(address)) {
                 let operation = format!("cannot use the point `{}`", self.points[point].code);
                 let reason = "squall cannot stop at its instruction; choose a caller".to_string();
                 return Err(Error::Failed { operation, reason }.into());
             }
-            tracee.replace_code_byte(address, BREAKPOINT)?
+            tracee.replace_code(address, BREAKPOINT)?
         };
         self.process_mut(pid).breakpoints.push(Breakpoint { address, original, point });
         let Point { code, purpose, is_found, .. } = &mut self.points[point];
@@ -202,7 +201,7 @@ impl Node {
         let address = registers.instruction_pointer();
         let breakpoints = self.breakpoints_at(tid, address);
         let site = self.find_sync_site(tid, address);
-        if breakpoints.is_empty() && site.is_none() || tracee.signal_info()?.code != libc::SI_KERNEL
+        if breakpoints.is_empty() && site.is_none() || tracee.signal_info()?.code != BREAKPOINT_CODE
         {
             return Ok(None);
         }

@@ -29,6 +29,7 @@ impl Node {
     }
 
     fn check_can_copy(&self) -> Copied<()> {
+        refuse_if(!crate::arch::HAS_SNAPSHOTS, "this architecture has no snapshots")?;
         // Even if the next boot discards the changes to an image, a dump shows them until then.
         let needs_root =
             self.sandbox.is_some() || self.may_restart() || self.shared.settings.cores.is_some();

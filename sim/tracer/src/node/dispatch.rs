@@ -13,6 +13,7 @@ use super::yielding::Passes;
 use crate::arch::Call;
 use crate::ptrace::{Failure, interrupts};
 use crate::random::Random;
+use crate::syscall::table::nr;
 use crate::syscall::{Action, Context, Progress, close_unmapped, log, table};
 use std::fmt;
 
@@ -39,10 +40,8 @@ const EINTR: i64 = libc::EINTR as i64;
 /// Returns the error code of a syscall that a signal interrupts. Some syscalls fail with `EINTR`
 /// even if the process was only stopped and continued; see signal(7).
 fn interruption_code(call: Call, interruption: Interruption) -> i64 {
-    use libc::{SYS_epoll_pwait, SYS_epoll_pwait2, SYS_epoll_wait};
-    use libc::{SYS_rt_sigtimedwait, SYS_semop, SYS_semtimedop};
-    let waits = [SYS_epoll_wait, SYS_epoll_pwait, SYS_epoll_pwait2, SYS_rt_sigtimedwait];
-    if waits.contains(&call.number) || [SYS_semop, SYS_semtimedop].contains(&call.number) {
+    let waits = [nr::epoll_wait, nr::epoll_pwait, nr::epoll_pwait2, nr::rt_sigtimedwait];
+    if waits.contains(&call.number) || [nr::semop, nr::semtimedop].contains(&call.number) {
         EINTR
     } else if interruption == Interruption::Restartable {
         ERESTARTSYS
@@ -269,7 +268,7 @@ impl Node {
     fn after_syscall(&mut self, tid: Tid, call: Call, result: i64) -> Flow {
         // A yield point may lie in a critical section. The thread that has just been woken must
         // then run before the spinning thread takes the lock again, or it would never get it.
-        if call.number == libc::SYS_futex && result > 0 && !self.threads[&tid].passes.is_empty() {
+        if call.number == nr::futex && result > 0 && !self.threads[&tid].passes.is_empty() {
             self.scheduler.enqueue(tid);
             return Flow::EndTurn;
         }
@@ -320,7 +319,7 @@ impl Node {
         (thread.call, thread.polling, thread.is_overworked) =
             (Some(call), Polling::default(), false);
         (thread.passes, thread.site_polls) = (Passes::default(), 0);
-        if call.number != libc::SYS_futex {
+        if call.number != nr::futex {
             thread.short_waits = ShortWaits::default();
         }
         thread.progress = Progress { has_blocked: true, ..progress };

@@ -4,6 +4,7 @@
 use super::Node;
 use super::descriptors::{DescriptionId, Object, READABLE};
 use super::watch::{poll_now, take_events};
+use crate::arch::EPOLL_PADDING;
 use crate::ptrace::{Tracee, plain_struct};
 use crate::snapshot::{Copied, Files};
 use crate::syscall::Fd;
@@ -15,8 +16,8 @@ const NORMAL_READ: u32 = libc::EPOLLRDNORM as u32;
 const NORMAL_WRITE: u32 = libc::EPOLLWRNORM as u32;
 
 plain_struct! {
-    /// `struct epoll_event`, which is packed.
-    pub(crate) struct EpollEvent { events: u32, data: [u8; 8] }
+    /// `struct epoll_event`.
+    pub(crate) struct EpollEvent { events: u32, padding: [u8; EPOLL_PADDING], data: [u8; 8] }
 }
 
 /// The key of an interest list entry. As in Linux, it is the descriptor together with the open file
@@ -115,6 +116,7 @@ impl Epoll {
         events.sort_by_key(|event| event.data.u64());
         into.extend(events.iter().map(|event| EpollEvent {
             events: { event.flags }.bits(),
+            padding: [0; _],
             data: event.data.u64().to_ne_bytes(),
         }));
     }
@@ -175,7 +177,7 @@ mod tests {
     /// and stays readable.
     fn count_events(flags: i32) -> usize {
         let (mut epoll, key) = (Epoll::default(), (Fd(3), DescriptionId(1)));
-        let event = EpollEvent { events: READABLE | flags as u32, data: [0; 8] };
+        let event = EpollEvent { events: READABLE | flags as u32, padding: [0; _], data: [0; 8] };
         epoll.interests.insert(key, Interest::new(event));
         assert!(!epoll.trigger(key, libc::EPOLLOUT as u32) && epoll.trigger(key, READABLE));
         let mut events = Vec::new();

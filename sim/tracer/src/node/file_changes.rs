@@ -6,6 +6,7 @@ use super::descriptors::File;
 use super::process::Tid;
 use crate::arch::Call;
 use crate::storage::OpenFile;
+use crate::syscall::table::nr;
 use crate::syscall::{Fd, log, table};
 
 /// What a syscall can change.
@@ -19,48 +20,48 @@ enum Target {
 fn target_of(call: Call) -> Option<Target> {
     let changes = |flags: u64| flags as i32 & (libc::O_CREAT | libc::O_TRUNC) != 0;
     match call.number {
-        libc::SYS_write
-        | libc::SYS_writev
-        | libc::SYS_pwrite64
-        | libc::SYS_pwritev
-        | libc::SYS_pwritev2
-        | libc::SYS_sendfile
-        | libc::SYS_ftruncate
-        | libc::SYS_fallocate
-        | libc::SYS_fchmod
-        | libc::SYS_fchown
-        | libc::SYS_fsetxattr
-        | libc::SYS_fremovexattr => Some(Target::Descriptor(0)),
-        libc::SYS_copy_file_range | libc::SYS_splice => Some(Target::Descriptor(2)),
-        libc::SYS_open => changes(call.arguments[1]).then_some(Target::Named),
-        libc::SYS_openat => changes(call.arguments[2]).then_some(Target::Named),
-        libc::SYS_openat2
-        | libc::SYS_creat
-        | libc::SYS_truncate
-        | libc::SYS_rename
-        | libc::SYS_renameat
-        | libc::SYS_renameat2
-        | libc::SYS_link
-        | libc::SYS_linkat
-        | libc::SYS_symlink
-        | libc::SYS_symlinkat
-        | libc::SYS_unlink
-        | libc::SYS_unlinkat
-        | libc::SYS_mkdir
-        | libc::SYS_mkdirat
-        | libc::SYS_rmdir
-        | libc::SYS_mknod
-        | libc::SYS_mknodat
-        | libc::SYS_chmod
-        | libc::SYS_fchmodat
-        | libc::SYS_chown
-        | libc::SYS_lchown
-        | libc::SYS_fchownat
-        | libc::SYS_setxattr
-        | libc::SYS_lsetxattr
-        | libc::SYS_removexattr
-        | libc::SYS_lremovexattr
-        | libc::SYS_io_submit => Some(Target::Named),
+        nr::write
+        | nr::writev
+        | nr::pwrite64
+        | nr::pwritev
+        | nr::pwritev2
+        | nr::sendfile
+        | nr::ftruncate
+        | nr::fallocate
+        | nr::fchmod
+        | nr::fchown
+        | nr::fsetxattr
+        | nr::fremovexattr => Some(Target::Descriptor(0)),
+        nr::copy_file_range | nr::splice => Some(Target::Descriptor(2)),
+        nr::open => changes(call.arguments[1]).then_some(Target::Named),
+        nr::openat => changes(call.arguments[2]).then_some(Target::Named),
+        nr::openat2
+        | nr::creat
+        | nr::truncate
+        | nr::rename
+        | nr::renameat
+        | nr::renameat2
+        | nr::link
+        | nr::linkat
+        | nr::symlink
+        | nr::symlinkat
+        | nr::unlink
+        | nr::unlinkat
+        | nr::mkdir
+        | nr::mkdirat
+        | nr::rmdir
+        | nr::mknod
+        | nr::mknodat
+        | nr::chmod
+        | nr::fchmodat
+        | nr::chown
+        | nr::lchown
+        | nr::fchownat
+        | nr::setxattr
+        | nr::lsetxattr
+        | nr::removexattr
+        | nr::lremovexattr
+        | nr::io_submit => Some(Target::Named),
         _ => None,
     }
 }

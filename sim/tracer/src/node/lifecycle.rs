@@ -7,7 +7,7 @@ use super::process::{AddressSpace, Process, Suspension, Thread, Tid, read_status
 use super::scheduler::WaitKey;
 use super::timers::TimerKey;
 use super::tracebacks::Tracebacks;
-use crate::arch::{Call, ClockPage, Registers, TRAP_CPUID, cpu_model};
+use crate::arch::{Call, ClockPage, Registers, cpu_model};
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::JobId;
@@ -121,20 +121,16 @@ impl Node {
     }
 
     /// Redirects a newly executed program's sources of time and randomness to the tracer: the vDSO,
-    /// `AT_RANDOM` and `cpuid`.
+    /// `AT_RANDOM` and the processor's own.
     fn prepare_program(&mut self, pid: Tid) -> Result<(), Failure> {
         let (shared, random) = (self.shared.clone(), self.random.bytes(16));
         let mut executed = None;
         self.thread_mut(pid).tracee.run_before_first_instruction(|tracee, registers| {
-            if !registers.is_64_bit() {
-                let reason = "only 64-bit programs are supported";
-                return Err(reason).during("execute a program").map_err(Failure::Fatal);
-            }
             let auxiliary = AuxiliaryVector::read(tracee, registers)?;
             if let Some(address) = auxiliary.value(libc::AT_RANDOM) {
                 tracee.write_array(Ptr::new(address), &random)?;
             }
-            for (key, value) in cpu_model::AUXILIARY_VALUES {
+            for (key, value) in cpu_model::auxiliary_values() {
                 if let Some(entry) = auxiliary.entry(key) {
                     tracee.write(entry.at(1), &value)?;
                 }
@@ -143,7 +139,7 @@ impl Node {
             {
                 executed = Some(tracee.read_string(Ptr::new(name))?);
             }
-            tracee.execute_raw(TRAP_CPUID)?;
+            cpu_model::apply(tracee)?;
             let Some(vdso) = auxiliary.value(libc::AT_SYSINFO_EHDR) else {
                 return Ok(());
             };
@@ -153,7 +149,10 @@ impl Node {
                 Err(Failure::Errno(_)) => return hide_vdso(tracee, &auxiliary),
                 other => other?,
             };
-            for (address, code) in shared.vdso.patches(vdso, clock) {
+            let Some(patches) = shared.vdso.patches(vdso, clock) else {
+                return hide_vdso(tracee, &auxiliary);
+            };
+            for (address, code) in patches {
                 tracee.write_code(address, &code)?;
             }
             Ok(())
@@ -294,7 +293,7 @@ fn hide_vdso(tracee: &Tracee, auxiliary: &AuxiliaryVector) -> Result<(), Failure
 pub(crate) fn map_clock_file(tracee: &mut Tracee) -> Result<u64, Failure> {
     let path = tracee.scratch();
     tracee.write_array(path, format!("{CLOCK_PATH}\0").as_bytes())?;
-    let fd = tracee.execute(libc::SYS_open, &[path.raw(), libc::O_RDWR as u64])? as u64;
+    let fd = tracee.open(path, libc::O_RDWR)? as u64;
     let access = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
     let arguments = [0, ClockPage::FILE_SIZE, access, libc::MAP_SHARED as u64, fd, 0];
     let address = tracee.execute(libc::SYS_mmap, &arguments);

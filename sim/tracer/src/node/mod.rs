@@ -76,8 +76,6 @@ pub(crate) struct Shared {
     /// The number of pid namespaces that enclose a node's pid namespace.
     pub(crate) pid_namespace_depth: usize,
     pub(crate) log: Option<RefCell<SyscallLog>>,
-    /// Cached results of the `cpuid` instruction, by leaf and subleaf.
-    pub(crate) cpuid: RefCell<BTreeMap<(u32, u32), [u32; 4]>>,
     /// The code coverage, while it is being measured.
     pub(crate) coverage: RefCell<Option<Coverage>>,
     /// The files of shared mounts, except while a node has taken them for a request.

@@ -11,6 +11,7 @@ use crate::arch::Call;
 use crate::ptrace::Ptr;
 use crate::random::Random;
 use crate::stack::KnownStacks;
+use crate::syscall::table::nr;
 use crate::syscall::{Fd, table};
 
 /// The number of bytes, and of words, at the start of a line that form its template.
@@ -20,25 +21,25 @@ const TEMPLATES_MAX: usize = 1024;
 
 /// The syscalls with which runtimes schedule threads, manage memory and read clocks.
 const RUNTIME_SYSCALLS: [i64; 19] = [
-    libc::SYS_futex,
-    libc::SYS_epoll_pwait,
-    libc::SYS_epoll_pwait2,
-    libc::SYS_epoll_wait,
-    libc::SYS_epoll_ctl,
-    libc::SYS_nanosleep,
-    libc::SYS_clock_nanosleep,
-    libc::SYS_sched_yield,
-    libc::SYS_sched_getaffinity,
-    libc::SYS_clock_gettime,
-    libc::SYS_gettimeofday,
-    libc::SYS_time,
-    libc::SYS_tgkill,
-    libc::SYS_rt_sigaction,
-    libc::SYS_rt_sigprocmask,
-    libc::SYS_mprotect,
-    libc::SYS_madvise,
-    libc::SYS_sysinfo,
-    libc::SYS_getrusage,
+    nr::futex,
+    nr::epoll_pwait,
+    nr::epoll_pwait2,
+    nr::epoll_wait,
+    nr::epoll_ctl,
+    nr::nanosleep,
+    nr::clock_nanosleep,
+    nr::sched_yield,
+    nr::sched_getaffinity,
+    nr::clock_gettime,
+    nr::gettimeofday,
+    nr::time,
+    nr::tgkill,
+    nr::rt_sigaction,
+    nr::rt_sigprocmask,
+    nr::mprotect,
+    nr::madvise,
+    nr::sysinfo,
+    nr::getrusage,
 ];
 
 /// The sites of one process, each with the monotonic time of its last pass.
@@ -93,7 +94,7 @@ impl Node {
 
     fn last_pass(&mut self, tid: Tid, call: Call) -> Option<&mut Option<u64>> {
         let (pid, [fd, buffer, length, ..]) = (self.threads[&tid].pid, call.arguments);
-        let is_output = call.number == libc::SYS_write
+        let is_output = call.number == nr::write
             && matches!(self.file(pid, Fd(fd as i32)), Ok(File::Output(..)));
         let tracee = &self.threads[&tid].tracee;
         let Sites { syscalls, templates } = &mut self.processes.get_mut(&pid)?.sites;

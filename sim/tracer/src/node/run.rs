@@ -7,7 +7,7 @@ use super::scheduler::WaitKey;
 use super::signals::Dispositions;
 use crate::arch::Instruction;
 use crate::error::{During, Error};
-use crate::ptrace::{Address, Failure, Stop, interrupts, wait_any};
+use crate::ptrace::{Failure, Stop, interrupts, wait_any};
 
 /// The state of a turn, which lasts from when a thread is scheduled until it stops running.
 #[derive(Debug, Default)]
@@ -227,12 +227,9 @@ impl Node {
             return Ok(false);
         }
         let registers = tracee.registers()?;
-        let code = tracee.read_array(Address::new(registers.instruction_pointer()), 3);
-        let Some(instruction) = Instruction::decode(&code.unwrap_or_default()) else {
-            return Ok(false);
-        };
-        let (now, cache) = (self.clock.monotonic, &mut self.shared.cpuid.borrow_mut());
-        tracee.set_registers(&instruction.emulate(registers, now, self.cpu_of(tid), cache))?;
+        let code = tracee.read_code(registers.instruction_pointer());
+        let Some(instruction) = Instruction::decode(&code) else { return Ok(false) };
+        tracee.set_registers(&instruction.emulate(registers, self, tid))?;
         Ok(true)
     }
 

@@ -9,7 +9,7 @@ use super::process::Tid;
 use super::run::Turn;
 use crate::arch::can_have_breakpoint;
 use crate::ipc::CodePoint;
-use crate::ptrace::{Address, Failure, Stop, interrupts};
+use crate::ptrace::{Failure, Stop, interrupts};
 use crate::stack::{ProcessCode, stack_of};
 
 /// The limits of a sample, in instructions and in periodic ticks of 100 ms.
@@ -136,7 +136,7 @@ impl Node {
     /// Returns the point for an instruction, unless it is generated code or cannot be trapped.
     fn point_at(&self, tid: Tid, address: u64) -> Option<CodePoint> {
         let tracee = &self.threads[&tid].tracee;
-        if !can_have_breakpoint(&tracee.read_array(Address::new(address), 3).ok()?) {
+        if !can_have_breakpoint(&tracee.read_code(address)) {
             return None;
         }
         let code = ProcessCode::read(tracee.host_tid).private_within(&(address..address + 1));

@@ -10,7 +10,7 @@ use super::dispatch::Flow;
 use super::preemption::Delay;
 use super::process::Tid;
 use super::run::Turn;
-use crate::arch::BREAKPOINT;
+use crate::arch::{BREAKPOINT, CodeUnit};
 use crate::ipc::Boot;
 use crate::ptrace::Failure;
 use crate::random::Random;
@@ -30,8 +30,8 @@ const ROUND_STALLS: u64 = 100;
 struct ArmedSite {
     address: u64,
     site: SyncSite,
-    /// The byte of code that the breakpoint has replaced.
-    original: u8,
+    /// The code that the breakpoint has replaced.
+    original: CodeUnit,
     /// One of [`WINDOWS`], or 0 for a site that only polls.
     window: u64,
     /// The passes of the window that are left in this round.
@@ -80,7 +80,7 @@ impl Node {
                 site.is_poll |= boot.preemption.yields_at_all_sites;
                 if (window > 0 || site.is_poll)
                     && let Some(address) = mapping.address_of(site.offset)
-                    && let original = thread.tracee.replace_code_byte(address, BREAKPOINT)?
+                    && let original = thread.tracee.replace_code(address, BREAKPOINT)?
                     && original != BREAKPOINT
                 {
                     let armed =
@@ -106,7 +106,7 @@ impl Node {
             let mut files = code.mappings().iter().filter(|mapping| mapping.has_file());
             if files.any(|file| file.address_of(armed.site.offset) == Some(armed.address)) {
                 armed.left = armed.window;
-                thread.tracee.replace_code_byte(armed.address, BREAKPOINT)?;
+                thread.tracee.replace_code(armed.address, BREAKPOINT)?;
             }
         }
         Ok(())
@@ -137,7 +137,7 @@ impl Node {
         }
         let thread = self.thread_mut(tid);
         if left == u64::from(is_counted) && !site.is_poll {
-            thread.tracee.replace_code_byte(address, original)?;
+            thread.tracee.replace_code(address, original)?;
         } else if flow == Flow::EndTurn {
             thread.delayed_at = Some(address);
         } else {

@@ -5,7 +5,7 @@ use crate::arch::Call;
 use crate::image::resolve;
 use crate::portability::Extent;
 use crate::ptrace::Ptr;
-use crate::syscall::table;
+use crate::syscall::table::{self, nr};
 use elf::ElfBytes;
 use elf::endian::LittleEndian;
 use std::cell::RefCell;
@@ -26,17 +26,16 @@ impl Shared {
 impl Node {
     /// Records the files that a syscall is about to use.
     pub(super) fn record_syscall(&mut self, tid: Tid, call: Call) {
-        use libc::{SYS_rename, SYS_renameat, SYS_renameat2};
-        if [libc::SYS_getdents, libc::SYS_getdents64].contains(&call.number) {
+        if [nr::getdents, nr::getdents64].contains(&call.number) {
             self.record_listing(&self.absolute_path(tid, call.arguments[0] as i32, b""));
         }
-        let is_rename = [SYS_rename, SYS_renameat, SYS_renameat2].contains(&call.number);
+        let is_rename = [nr::rename, nr::renameat, nr::renameat2].contains(&call.number);
         for (index, dirfd) in table::path_arguments(call) {
             let name = self.threads[&tid].tracee.read_string(Ptr::new(call.arguments[index]));
             let Some(name) = name.ok().filter(|name| !name.is_empty()) else { continue };
             let path = self.absolute_path(tid, dirfd, &name);
             self.record_path(&path, if is_rename { Extent::Tree } else { Extent::Contents });
-            if [libc::SYS_rmdir, libc::SYS_unlinkat].contains(&call.number) {
+            if [nr::rmdir, nr::unlinkat].contains(&call.number) {
                 self.record_listing(&path);
             }
         }

@@ -14,7 +14,7 @@ use super::process::Tid;
 use super::run::Turn;
 use crate::arch::{Registers, can_have_breakpoint, is_atomic};
 use crate::ipc::Warning;
-use crate::ptrace::{Address, Failure, Tracee};
+use crate::ptrace::{Failure, Tracee};
 
 /// The number of earlier passes with which a pass is compared.
 const RECENT_PASSES: usize = 4;
@@ -27,8 +27,6 @@ const OVERRUN_STRIDE: u64 = 37;
 /// From then on, one in `OVERRUN_PERIOD` polls stops before one of them.
 const SEARCH_POLL: u64 = 60;
 const SEARCH_STEPS: u64 = 50_000;
-/// The number of bytes that `is_atomic` needs.
-const CODE_BYTES: usize = 5;
 
 /// Where a thread that polls lets the other threads run.
 #[derive(Clone, Copy)]
@@ -76,10 +74,6 @@ impl Passes {
     }
 }
 
-fn read_code(tracee: &Tracee, address: u64) -> Vec<u8> {
-    tracee.read_array(Address::new(address), CODE_BYTES).unwrap_or_default()
-}
-
 /// Executes up to `limit` instructions, and passes the address and the code of each to `visit`.
 /// Returns false if the thread has come to a breakpoint, a syscall or another stop before.
 fn step_through(
@@ -90,7 +84,7 @@ fn step_through(
 ) -> Result<bool, Failure> {
     for _ in 0..limit {
         let address = tracee.registers()?.instruction_pointer();
-        let code = read_code(tracee, address);
+        let code = tracee.read_code(address);
         if code.is_empty() || !can_have_breakpoint(&code) {
             return Ok(false);
         }
@@ -137,8 +131,8 @@ impl Node {
                 }
             }
             // Another thread can have replaced generated code since the search.
-            Target::Atomic(address) if is_atomic(&read_code(tracee, address)) => {
-                turn.unhandled_stop = tracee.run_to(address)?;
+            Target::Atomic(address) if is_atomic(&tracee.read_code(address)) => {
+                turn.unhandled_stop = tracee.run_to(&[address])?;
             }
             Target::Atomic(_) => {}
         }

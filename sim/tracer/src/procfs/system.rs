@@ -2,6 +2,7 @@
 
 use super::process::{cpu_ticks, state};
 use super::{Contents, KERNEL_RELEASE, KERNEL_VERSION, TICK};
+use crate::arch::cpu_model::describe_cpu;
 use crate::cpus::CpuSet;
 use crate::node::Node;
 
@@ -110,36 +111,6 @@ const CONSTANTS: &[(&str, &str)] = &[
     ("sys/vm/vfs_cache_pressure", "100"),
     ("sys/vm/zone_reclaim_mode", "0"),
 ];
-
-/// Returns one CPU's entry in `/proc/cpuinfo`. It lists the feature flags of x86-64-v2; programs
-/// detect further features with `cpuid`.
-fn describe_cpu(cpu: u32, count: u32) -> String {
-    format!(
-        "\
-processor\t: {cpu}
-vendor_id\t: GenuineIntel
-cpu family\t: 6
-model\t\t: 85
-model name\t: Virtual CPU @ 2.00GHz
-stepping\t: 4
-cpu MHz\t\t: 2000.000
-cache size\t: 16384 KB
-physical id\t: 0
-siblings\t: {count}
-core id\t\t: {cpu}
-cpu cores\t: {count}
-apicid\t\t: {cpu}
-fpu\t\t: yes
-flags\t\t: fpu tsc cx8 cmov clflush mmx fxsr sse sse2 syscall nx lm constant_tsc nonstop_tsc pni \
-ssse3 cx16 sse4_1 sse4_2 popcnt lahf_lm
-bogomips\t: 4000.00
-clflush size\t: 64
-cache_alignment\t: 64
-address sizes\t: 46 bits physical, 48 bits virtual
-
-"
-    )
-}
 
 fn cpuinfo(cpus: CpuSet) -> String {
     cpus.iter().map(|cpu| describe_cpu(cpu, cpus.count())).collect()

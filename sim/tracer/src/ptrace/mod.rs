@@ -12,8 +12,9 @@ pub(crate) use remote::{Borrowed, Remote};
 pub(crate) use signals::{SignalInfo, SignalSet};
 pub(crate) use status::{Stop, reap, wait_any};
 
-use crate::arch::{Call, RESULT_OFFSET, Registers};
-use crate::error::Error;
+use crate::arch::{Call, RESTARTS_WITH_SAVED_ARGUMENT, Registers};
+use crate::error::{During, Error};
+use elf::abi::NT_PRSTATUS;
 use rustix::io::Errno;
 
 /// Why an operation on a tracee, or a syscall handler, did not succeed.
@@ -80,8 +81,6 @@ pub(crate) struct Tracee {
     position: Position,
 }
 
-const _: () = assert!(size_of::<Registers>() == size_of::<libc::user_regs_struct>());
-
 impl Tracee {
     pub(crate) fn new(host_tid: i32) -> Tracee {
         Tracee { host_tid, registers: Registers::default(), position: Position::Elsewhere }
@@ -106,7 +105,7 @@ impl Tracee {
     /// Makes a ptrace request that stores one word through its `data` argument, and returns that
     /// word.
     #[expect(unsafe_code, reason = "each of the asserted requests writes one word")]
-    fn request_word(&self, request: u32, address: u64) -> Result<u64, Failure> {
+    pub(crate) fn request_word(&self, request: u32, address: u64) -> Result<u64, Failure> {
         use libc::{PTRACE_GETEVENTMSG, PTRACE_GETSIGMASK, PTRACE_PEEKTEXT, PTRACE_PEEKUSER};
         assert!(matches!(
             request,
@@ -117,24 +116,24 @@ impl Tracee {
         Ok(word)
     }
 
-    #[expect(unsafe_code, reason = "`Registers` has the size of `user_regs_struct`")]
+    /// Reads the register set of an ELF note type, such as `NT_PRSTATUS`, and returns its size.
+    #[expect(unsafe_code, reason = "`vector` is an `iovec` that describes `into`")]
+    pub(crate) fn read_register_set(&self, kind: u64, into: &mut [u8]) -> Result<usize, Failure> {
+        let mut vector = [into.as_mut_ptr() as u64, into.len() as u64];
+        unsafe { self.request(libc::PTRACE_GETREGSET, kind, vector.as_mut_ptr() as u64) }?;
+        Ok(vector[1] as usize)
+    }
+
+    #[expect(unsafe_code, reason = "`vector` is an `iovec` that describes `bytes`")]
+    pub(crate) fn write_register_set(&self, kind: u64, bytes: &[u8]) -> Result<(), Failure> {
+        let mut vector = [bytes.as_ptr() as u64, bytes.len() as u64];
+        unsafe { self.request(libc::PTRACE_SETREGSET, kind, vector.as_mut_ptr() as u64) }.map(drop)
+    }
+
     pub(crate) fn registers(&self) -> Result<Registers, Failure> {
         let mut registers = Registers::default();
-        unsafe { self.request(libc::PTRACE_GETREGS, 0, registers.0.as_mut_ptr() as u64) }?;
+        self.read_register_set(NT_PRSTATUS, bytemuck::cast_slice_mut(&mut registers.0))?;
         Ok(registers)
-    }
-
-    /// Returns the x87 and SSE registers, in the layout of `FXSAVE`.
-    #[expect(unsafe_code, reason = "`user_fpregs_struct` has 512 bytes")]
-    pub(crate) fn floating_point_registers(&self) -> Result<[u8; 512], Failure> {
-        let mut registers = [0; _];
-        unsafe { self.request(libc::PTRACE_GETFPREGS, 0, registers.as_mut_ptr() as u64) }?;
-        Ok(registers)
-    }
-
-    #[expect(unsafe_code, reason = "`Registers` has the size of `user_regs_struct`")]
-    pub(crate) fn set_registers(&self, registers: &Registers) -> Result<(), Failure> {
-        unsafe { self.request(libc::PTRACE_SETREGS, 0, registers.0.as_ptr() as u64) }.map(drop)
     }
 
     pub(crate) fn event_message(&self) -> Result<u64, Failure> {
@@ -153,11 +152,6 @@ impl Tracee {
     pub(crate) fn enter_syscall(&mut self) -> Result<Call, Failure> {
         (self.registers, self.position) = (self.registers()?, Position::Entry);
         Ok(self.registers.call())
-    }
-
-    /// Reads the syscall's return value at a syscall-exit-stop.
-    pub(crate) fn result(&self) -> Result<i64, Failure> {
-        Ok(self.request_word(libc::PTRACE_PEEKUSER, RESULT_OFFSET)? as i64)
     }
 
     /// Returns true if the thread is in a seccomp stop, so that resuming it would execute its
@@ -184,8 +178,13 @@ impl Tracee {
                 // `syscall` instruction, so that no handler runs there.
                 let mask = self.signal_mask()?;
                 self.set_signal_mask(SignalSet::ALL)?;
-                self.set_registers(&self.registers.repeating_syscall(call))?;
+                let first = self.registers.call().arguments[0];
+                let entered = if RESTARTS_WITH_SAVED_ARGUMENT { call.with(0, first) } else { call };
+                self.set_registers(&self.registers.repeating_syscall(entered))?;
                 self.run_to_syscall_stop()?;
+                if entered != call {
+                    self.set_registers(&self.registers.replacing_syscall(call))?;
+                }
                 self.set_signal_mask(mask)?;
             }
             Position::Elsewhere => unreachable!("syscalls are executed only from a syscall stop"),
@@ -199,6 +198,10 @@ impl Tracee {
     /// Like [`Tracee::execute_raw`], but returns a failed syscall's error number as an error.
     pub(crate) fn execute(&mut self, number: i64, arguments: &[u64]) -> Result<i64, Failure> {
         Ok(checked(self.execute_raw(Call::new(number, arguments))?)?)
+    }
+
+    pub(crate) fn open(&mut self, path: Address, flags: i32) -> Result<i64, Failure> {
+        self.execute(libc::SYS_openat, &[libc::AT_FDCWD as u64, path.raw(), flags as u64])
     }
 
     fn run_to_syscall_stop(&mut self) -> Result<(), Failure> {
@@ -259,6 +262,10 @@ impl Tracee {
         self.run_to_syscall_stop()?;
         let registers = self.registers()?;
         let entry = registers.instruction_pointer();
+        // The register set of a 32-bit program ends before this register.
+        if entry == 0 {
+            Err("only 64-bit programs are supported").during("execute a program")?;
+        }
         let instruction = crate::arch::SYSCALL_INSTRUCTION;
         let original = self.write_code(entry, &instruction)?;
         self.registers = registers.advanced(instruction.len() as i64);

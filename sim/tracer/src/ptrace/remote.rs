@@ -2,11 +2,10 @@
 //! [`Tracee::execute`], this uses none of the program's memory, and can undo itself completely.
 
 use super::{Address, Failure, Position, SignalSet, Stop, Tracee, checked};
-use crate::arch::{Call, ClockPage, Registers};
+use crate::arch::{Call, ClockPage, Registers, VECTOR_REGISTER_SET};
 use rustix::io::Errno;
 
-const NT_X86_XSTATE: u64 = 0x202;
-const XSTATE_SIZE_MAX: usize = 16 << 10;
+const REGISTER_SET_SIZE_MAX: usize = 16 << 10;
 
 /// A thread whose registers and signal mask may be overwritten.
 #[derive(Clone)]
@@ -92,13 +91,10 @@ impl Remote {
     }
 
     /// Gives this thread the registers, the signal mask and the stop of `original`.
-    #[expect(unsafe_code, reason = "`vector` is an `iovec` that describes `bytes`")]
     pub(crate) fn imitate(&self, original: &Borrowed) -> Result<Tracee, Failure> {
-        let mut bytes = vec![0_u8; XSTATE_SIZE_MAX];
-        let mut vector = [bytes.as_mut_ptr() as u64, bytes.len() as u64];
-        let (vector, from) = (vector.as_mut_ptr() as u64, &original.remote.tracee);
-        unsafe { from.request(libc::PTRACE_GETREGSET, NT_X86_XSTATE, vector) }?;
-        unsafe { self.tracee.request(libc::PTRACE_SETREGSET, NT_X86_XSTATE, vector) }?;
+        let mut bytes = vec![0_u8; REGISTER_SET_SIZE_MAX];
+        let size = original.remote.tracee.read_register_set(VECTOR_REGISTER_SET, &mut bytes)?;
+        self.tracee.write_register_set(VECTOR_REGISTER_SET, &bytes[..size])?;
         self.stop_like(original)
     }
 

@@ -1,16 +1,22 @@
 //! Sets breakpoints in a tracee, and executes its instructions one at a time.
 
-use super::{Failure, Position, Stop, Tracee};
-use crate::arch::BREAKPOINT;
+use super::{Address, Failure, Position, Stop, Tracee};
+use crate::arch::{BREAKPOINT, CODE_BYTES, CodeUnit, STEP_CODES, exclusive_sequence_exits};
 
 impl Tracee {
-    /// Overwrites one byte of code, and returns the old one.
+    /// Returns the code at `address`, as much as the functions of `arch` need and as is mapped.
+    pub(crate) fn read_code(&self, address: u64) -> Vec<u8> {
+        let read = |count| self.read_array(Address::new(address), count);
+        read(CODE_BYTES).or_else(|_| read(4096 - address as usize % 4096)).unwrap_or_default()
+    }
+
+    /// Overwrites as much code as a breakpoint takes, and returns the old code.
     #[expect(unsafe_code, reason = "the request takes no pointer into the tracer")]
-    pub(crate) fn replace_code_byte(&self, address: u64, byte: u8) -> Result<u8, Failure> {
+    pub(crate) fn replace_code(&self, address: u64, code: CodeUnit) -> Result<CodeUnit, Failure> {
         // An aligned word never extends past the end of the mapping.
-        let (start, index) = (address & !7, (address & 7) as usize);
+        let (start, index) = (address & !7, (address & 7) as usize / code.len());
         let mut word = self.request_word(libc::PTRACE_PEEKTEXT, start)?.to_le_bytes();
-        let old = std::mem::replace(&mut word[index], byte);
+        let old = std::mem::replace(&mut word.as_chunks_mut().0[index], code);
         unsafe { self.request(libc::PTRACE_POKETEXT, start, u64::from_le_bytes(word)) }?;
         Ok(old)
     }
@@ -21,16 +27,23 @@ impl Tracee {
         unsafe { self.request(libc::PTRACE_INTERRUPT, 0, 0) }.map(drop)
     }
 
-    /// Runs the thread until it is about to execute the instruction at `address`. Returns the stop
-    /// that the thread came to instead, if any. The thread stays if the code cannot be changed.
-    pub(crate) fn run_to(&mut self, address: u64) -> Result<Option<Stop>, Failure> {
-        let Ok(original) = self.replace_code_byte(address, BREAKPOINT) else { return Ok(None) };
+    /// Runs the thread until it is about to execute an instruction at one of `addresses`. Returns
+    /// the stop that it came to instead, if any. The thread stays if the code cannot be changed.
+    pub(crate) fn run_to(&mut self, addresses: &[u64]) -> Result<Option<Stop>, Failure> {
+        let arm = |at: &u64| Some((*at, self.replace_code(*at, BREAKPOINT).ok()?));
+        let originals: Vec<_> = addresses.iter().filter_map(arm).collect();
+        if originals.is_empty() {
+            return Ok(None);
+        }
         // Every syscall must stop the thread, or the child of a `fork` would keep the breakpoint.
         self.resume(0, true)?;
         let stop = self.wait()?;
-        self.replace_code_byte(address, original)?;
+        for (address, original) in originals.into_iter().rev() {
+            self.replace_code(address, original)?;
+        }
         let registers = self.registers()?.before_breakpoint();
-        if stop == Stop::Signal(libc::SIGTRAP) && registers.instruction_pointer() == address {
+        let has_arrived = addresses.contains(&registers.instruction_pointer());
+        if stop == Stop::Signal(libc::SIGTRAP) && has_arrived {
             return self.set_registers(&registers).map(|()| None);
         }
         Ok(Some(stop))
@@ -40,24 +53,26 @@ impl Tracee {
     pub(crate) fn step_over_breakpoint(
         &mut self,
         address: u64,
-        original: u8,
+        original: CodeUnit,
     ) -> Result<Option<Stop>, Failure> {
-        self.replace_code_byte(address, original)?;
+        self.replace_code(address, original)?;
         let stop = self.step()?;
-        self.replace_code_byte(address, BREAKPOINT)?;
+        self.replace_code(address, BREAKPOINT)?;
         Ok(stop)
     }
 
-    /// Executes one instruction. Returns the stop that the thread came to instead, if any, such as
-    /// a trapped syscall or a fault.
+    /// Executes one instruction, or a whole LL/SC sequence. Returns the stop that the thread came
+    /// to instead, if any, such as a trapped syscall or a fault.
     #[expect(unsafe_code, reason = "the request takes no pointer into the tracer")]
     pub(crate) fn step(&mut self) -> Result<Option<Stop>, Failure> {
+        if let Some(exits) = exclusive_sequence_exits(self) {
+            return self.run_to(&exits);
+        }
         self.position = Position::Elsewhere;
         unsafe { self.request(libc::PTRACE_SINGLESTEP, 0, 0) }?;
         let stop = self.wait()?;
-        // The kernel reports a step over a `syscall` instruction as `TRAP_BRKPT`.
-        let has_stepped = stop == Stop::Signal(libc::SIGTRAP)
-            && matches!(self.signal_info()?.code, libc::TRAP_TRACE | libc::TRAP_BRKPT);
+        let has_stepped =
+            stop == Stop::Signal(libc::SIGTRAP) && STEP_CODES.contains(&self.signal_info()?.code);
         Ok(if has_stepped { None } else { Some(stop) })
     }
 }

@@ -134,7 +134,7 @@ impl Launcher<'_> {
         };
         sys::disable_aslr().map_err(|error| forbidden("disable ASLR", &error))?;
         process::set_time_stamp_counter_readability(TimeStampCounterReadability::RaiseSIGSEGV)
-            .map_err(|error| forbidden("trap rdtsc", &error))?;
+            .map_err(|error| forbidden("trap the time-stamp counter", &error))?;
         // `apply_filter` also sets `no_new_privs`.
         seccompiler::apply_filter(self.filter)
             .map_err(|error| forbidden("install the seccomp filter", &error))?;

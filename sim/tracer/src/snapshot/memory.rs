@@ -5,7 +5,7 @@ use crate::ptrace::{Address, Remote};
 use crate::sandbox::CLOCK_PATH;
 use crate::stack::{Mapping, read_mappings};
 use libc::{
-    SYS_brk, SYS_close, SYS_madvise, SYS_mmap, SYS_mprotect, SYS_munmap, SYS_open, SYS_prctl,
+    SYS_brk, SYS_close, SYS_madvise, SYS_mmap, SYS_mprotect, SYS_munmap, SYS_openat, SYS_prctl,
 };
 use std::fs::File;
 use std::ops::Range;
@@ -84,7 +84,8 @@ pub(super) fn copy(areas: &[Area], from: &Remote, to: &Remote) -> Copied<()> {
         let mut fd = None;
         if first.mapping.path.starts_with('/') {
             let access = if first.has("sh") { libc::O_RDWR } else { libc::O_RDONLY };
-            fd = Some(to.call(SYS_open, &[to.put_text(&first.mapping.path)?, access as u64])?);
+            let path = to.put_text(&first.mapping.path)?;
+            fd = Some(to.call(SYS_openat, &[libc::AT_FDCWD as u64, path, access as u64])?);
         }
         group.iter().try_for_each(|area| map(area, fd, to))?;
         fd.map(|fd| to.call(SYS_close, &[fd])).transpose()?;

@@ -3,7 +3,7 @@
 use super::attributes::{self, node_id};
 use super::memory::{self, Area};
 use super::{Copied, Files, descriptors, field, read_link, read_proc, refuse_if};
-use crate::arch::TRAP_CPUID;
+use crate::arch::cpu_model;
 use crate::ipc::Command;
 use crate::node::{Node, Tid, map_clock_file};
 use crate::ptrace::{Borrowed, Remote, Stop, Tracee, reap};
@@ -131,7 +131,7 @@ impl Processes {
         };
         let mut tracee = Tracee::new(host_pid);
         let clock = tracee.run_before_first_instruction(|tracee, _| {
-            tracee.execute_raw(TRAP_CPUID)?;
+            cpu_model::apply(tracee)?;
             map_clock_file(tracee)
         })?;
         Ok(Remote::new(tracee, clock)?)

@@ -2,19 +2,22 @@
 //! `pcHeader`, `functab` and `_func` in Go's runtime, from Go 1.18.
 
 use super::binary::{Binary, Elf, section};
+use crate::arch::CodeUnit;
+use crate::arch::frames::GO_OSYIELD;
 use crate::frame::{Frame, SourceLine};
 use crate::node::sdk_detection::find;
 use std::ops::Range;
 
 /// The table's magic bytes on 64-bit systems, and the offset of the flags in a function's entry.
 /// The first format is that of Go 1.20 and later, the second that of Go 1.18 and 1.19.
-const FORMATS: [([u8; 8], usize); 2] =
-    [([0xf1, 0xff, 0xff, 0xff, 0, 0, 1, 8], 41), ([0xf0, 0xff, 0xff, 0xff, 0, 0, 1, 8], 37)];
+const FORMATS: [([u8; 8], usize); 2] = [
+    ([0xf1, 0xff, 0xff, 0xff, 0, 0, QUANTUM, 8], 41),
+    ([0xf0, 0xff, 0xff, 0xff, 0, 0, QUANTUM, 8], 37),
+];
 /// The sections that can contain the table, depending on the linker and the build mode.
 const SECTIONS: [&str; 3] = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro"];
-/// The machine code of `runtime.osyield`. Searching for it locates the start of the Go code, which
-/// an external linker puts after C code.
-const OSYIELD: [u8; 8] = [0xb8, 0x18, 0, 0, 0, 0x0f, 0x05, 0xc3];
+/// The unit of the lengths in the table.
+const QUANTUM: u8 = size_of::<CodeUnit>() as u8;
 
 // The offsets of the header's fields. All but the first hold the offset of a part of the table.
 const COUNT: usize = 8;
@@ -65,9 +68,10 @@ impl GoTable {
         let locate = |(magic, flags): ([u8; 8], usize)| Some((&data[find(data, &magic)?..], flags));
         let (data, flags_offset) = FORMATS.into_iter().find_map(locate)?;
         let mut table = GoTable { data, flags_offset, text: 0 };
+        // This function locates the Go code, which an external linker puts after C code.
         let osyield = table.entry_of("runtime.osyield")? as usize;
         let (address, code) = section(elf, ".text")?;
-        table.text = address.checked_add(find(code.get(osyield..)?, &OSYIELD)? as u64)?;
+        table.text = address.checked_add(find(code.get(osyield..)?, &GO_OSYIELD)? as u64)?;
         Some(table)
     }
 
@@ -150,8 +154,7 @@ impl GoFunction<'_> {
         self.has_flag(TOP_FRAME) || self.name() == Some("runtime.mcall")
     }
 
-    /// Returns the distance from the stack pointer to the return address, unless the function
-    /// switches stacks.
+    /// Returns the bytes that the function has taken from the stack, unless it switches stacks.
     pub(super) fn frame_size(self, address: u64) -> Option<u64> {
         if self.has_flag(WRITES_SP) { None } else { self.value(PC_TO_SP, address).map(u64::from) }
     }
@@ -196,7 +199,7 @@ impl GoFunction<'_> {
     }
 
     /// Looks up an address in one of the function's tables. A table is a list of varint pairs: a
-    /// zigzag-encoded change of the value, and the number of bytes for which the new value holds.
+    /// zigzag-encoded change of the value, and the length of code for which the new value holds.
     fn value(self, field: usize, address: u64) -> Option<u32> {
         let offset = self.field(field).filter(|offset| *offset != 0)?;
         let mut bytes = self.table.data.get(self.table.word(PC_VALUES)? + offset..)?;
@@ -208,7 +211,7 @@ impl GoFunction<'_> {
                 return None;
             }
             value += i64::from(change >> 1) ^ -i64::from(change & 1);
-            end = end.checked_add(length.into())?;
+            end = end.checked_add(u64::from(length) * u64::from(QUANTUM))?;
         }
         u32::try_from(value).ok()
     }

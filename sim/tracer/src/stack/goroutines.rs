@@ -35,8 +35,8 @@ impl ProcessCode {
         let (mut stacks, mut known) = (Vec::new(), Vec::new());
         for words in goroutines.iter().filter(|it| OFF_THREAD.contains(&(it[id - 1] & STATUS_MASK)))
         {
-            let mut registers = Registers::default().with_stack_pointer(words[SAVED_SP]);
-            registers.0[libc::RIP as usize] = words[SAVED_PC];
+            let registers = Registers::default().with_stack_pointer(words[SAVED_SP]);
+            let registers = registers.with_instruction_pointer(words[SAVED_PC]);
             // Many goroutines have the same stack, and symbolising it is the slow part.
             let addresses = self.unwind(tracee, &registers);
             let index =

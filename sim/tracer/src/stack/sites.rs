@@ -20,6 +20,8 @@ pub(crate) struct KnownStacks(Vec<KnownStack>);
 #[derive(Clone, Debug)]
 struct KnownStack {
     pc: u64,
+    /// The first return address, if that is still in the link register.
+    link: Option<u64>,
     /// The offset of each return address from the stack pointer, and its value.
     slots: Vec<(u64, u64)>,
 }
@@ -39,26 +41,32 @@ impl KnownStacks {
             Some(words[offset as usize / 8])
         };
         let known = self.0.iter().position(|stack| {
-            stack.pc == top.pc() && stack.slots.iter().all(|(at, pc)| word_at(*at) == Some(*pc))
+            stack.pc == top.pc()
+                && (stack.link.is_none() || stack.link == top.link())
+                && stack.slots.iter().all(|(at, pc)| word_at(*at) == Some(*pc))
         });
         if known.is_some() || self.0.len() == STACKS_MAX {
             return known;
         }
         let code = ProcessCode::read(tracee.host_tid);
-        let (mut cursor, mut slots) = (top, Vec::new());
+        let (mut cursor, mut link, mut slots) = (top, None, Vec::new());
         while slots.len() < FRAMES_MAX
             && let Some(caller) = cursor.caller(&code, tracee)
             // JIT code has no file, and no reliable frame pointer.
             && code.mapping_at(caller.pc()).is_some_and(|mapping| mapping.has_file())
         {
-            let offset = caller.sp().wrapping_sub(top.sp()).wrapping_sub(8);
+            cursor = caller;
+            if caller.slot.is_none() && link.is_none() && top.link() == Some(caller.pc()) {
+                link = top.link();
+                continue;
+            }
+            let Some(offset) = caller.slot.map(|slot| slot.wrapping_sub(top.sp())) else { break };
             if offset > DISTANCE_MAX || word_at(offset) != Some(caller.pc()) {
                 break;
             }
             slots.push((offset, caller.pc()));
-            cursor = caller;
         }
-        self.0.push(KnownStack { pc: top.pc(), slots });
+        self.0.push(KnownStack { pc: top.pc(), link, slots });
         Some(self.0.len() - 1)
     }
 }

@@ -36,7 +36,9 @@ const GO_EXCLUDED: [&str; 10] = [
     "sync.",
 ];
 /// The parts of the symbols of C and Rust whose calls are sites. Unoptimised Rust inlines nothing.
-const NATIVE_CALLEES: [&str; 5] = ["pthread_", "sem_post", "sem_wait", "3std4sync", "4sync6atomic"];
+/// On Arm, compilers call a helper for each atomic operation.
+const NATIVE_CALLEES: [&str; 6] =
+    ["__aarch64_", "pthread_", "sem_post", "sem_wait", "3std4sync", "4sync6atomic"];
 
 /// An instruction that may be a site or form a loop.
 #[derive(Clone, Copy, Debug)]

@@ -1,19 +1,26 @@
 //! Unwinds the test's own stack, and finds its own functions.
 
 use super::*;
+use crate::arch::frames::{FP, IN_PTRACE, PC, SP};
 
 /// Returns the caller's stack.
 #[inline(never)]
 #[expect(unsafe_code, reason = "the assembly only reads registers")]
 fn own_stack() -> Vec<Frame> {
     let (pc, sp, bp): (u64, u64, u64);
+    #[cfg(target_arch = "aarch64")]
+    unsafe {
+        std::arch::asm!("adr {}, .", "mov {}, sp", out(reg) pc, out(reg) sp);
+        std::arch::asm!("mov {}, x29", out(reg) bp);
+    }
+    #[cfg(target_arch = "x86_64")]
     unsafe {
         std::arch::asm!("lea {}, [rip]", "mov {}, rsp", out(reg) pc, out(reg) sp);
         std::arch::asm!("mov {}, rbp", out(reg) bp);
     }
     let mut registers = Registers::default();
-    for (index, value) in [(libc::RIP, pc), (libc::RSP, sp), (libc::RBP, bp)] {
-        registers.0[index as usize] = value;
+    for (index, value) in [(PC, pc), (SP, sp), (FP, bp)] {
+        registers.0[IN_PTRACE[index] as usize] = value;
     }
     let pid = std::process::id().cast_signed();
     ProcessCode::read(pid).stack_at(&Tracee::new(pid), &registers)

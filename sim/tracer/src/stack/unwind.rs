@@ -1,35 +1,24 @@
-//! Computes the registers of a frame's caller on x86-64: from Go's function table, from
-//! `.eh_frame`, or else from the frame pointer.
+//! Computes the registers of a frame's caller: from Go's function table, from `.eh_frame`,
+//! or else from the frame pointer.
 
 use super::ProcessCode;
 use super::binary::{Binary, Slice};
 use crate::arch::Registers;
+use crate::arch::frames::{
+    FP, IN_PTRACE, IN_SIGCONTEXT, LINK, PC, SIGCONTEXT_OFFSET, SIGRETURN, SP,
+};
 use crate::ptrace::{Address, Ptr, Tracee};
 use addr2line::gimli::{
     BaseAddresses, CfaRule, EhFrame, EhFrameHdr, LittleEndian, Register, RegisterRule,
-    UnwindContext, UnwindSection,
+    UnwindContext, UnwindSection, Vendor,
 };
-use libc::{R8, R9, R10, R11, R12, R13, R14, R15, RAX, RBP, RBX, RCX, RDI, RDX, RIP, RSI, RSP};
-
-// DWARF register numbers.
-const BP: usize = 6;
-const SP: usize = 7;
-const PC: usize = 16;
-
-/// For each DWARF register, its index in [`Registers`].
-const IN_PTRACE: [i32; 17] =
-    [RAX, RDX, RCX, RBX, RSI, RDI, RBP, RSP, R8, R9, R10, R11, R12, R13, R14, R15, RIP];
-/// For each DWARF register, its index in `struct sigcontext`.
-const IN_SIGCONTEXT: [usize; 17] = [13, 12, 14, 11, 9, 8, 10, 15, 0, 1, 2, 3, 4, 5, 6, 7, 16];
-/// The offset of `struct sigcontext` in `struct ucontext`.
-const SIGCONTEXT_OFFSET: u64 = 40;
-/// The code to which a signal handler returns: `mov rax, SYS_rt_sigreturn; syscall`.
-const SIGRETURN: [u8; 9] = [0x48, 0xc7, 0xc0, 0x0f, 0, 0, 0, 0x0f, 0x05];
 
 /// The registers of one frame, by DWARF number.
 #[derive(Clone, Copy)]
 pub(super) struct Cursor {
-    registers: [u64; 17],
+    registers: [u64; PC + 1],
+    /// The address from which the program counter was read, unless that was in a register.
+    pub(super) slot: Option<u64>,
     /// Whether the program counter is a return address, and not an interrupted instruction.
     pub(super) is_after_call: bool,
 }
@@ -46,7 +35,7 @@ fn read_word(tracee: &Tracee, address: u64) -> Option<u64> {
 impl Cursor {
     pub(super) fn new(registers: &Registers) -> Cursor {
         let registers = IN_PTRACE.map(|index| registers.0[index as usize]);
-        Cursor { registers, is_after_call: false }
+        Cursor { registers, slot: None, is_after_call: false }
     }
 
     pub(super) fn pc(&self) -> u64 {
@@ -57,17 +46,18 @@ impl Cursor {
         self.registers[SP]
     }
 
+    pub(super) fn link(&self) -> Option<u64> {
+        LINK.map(|link| self.registers[link])
+    }
+
     pub(super) fn caller(&self, code: &ProcessCode, tracee: &Tracee) -> Option<Cursor> {
-        let Some(mapping) = code.mapping_at(self.pc()) else {
-            // A call through a bad pointer has pushed only its return address.
-            return self.pop(tracee, self.registers[SP]);
-        };
-        if mapping.is_clock() {
-            return self.pop(tracee, self.registers[SP]);
-        }
         let instructions = tracee.read_array(Address::new(self.pc()), SIGRETURN.len());
         if instructions.is_ok_and(|bytes| bytes == SIGRETURN) {
             return self.interrupted_by_signal(tracee);
+        }
+        // Neither a call through a bad pointer nor the code of the clock has made a frame.
+        if code.mapping_at(self.pc()).is_none_or(|mapping| mapping.is_clock()) {
+            return self.return_from_leaf(tracee);
         }
         let binary = code.binary_at(self.pc() - u64::from(self.is_after_call));
         let step = binary.and_then(|(binary, address)| {
@@ -85,21 +75,32 @@ impl Cursor {
     fn pop(mut self, tracee: &Tracee, slot: u64) -> Option<Cursor> {
         self.registers[PC] = read_word(tracee, slot)?;
         self.registers[SP] = slot.checked_add(8)?;
-        self.is_after_call = true;
-        Some(self)
+        Some(Cursor { slot: Some(slot), is_after_call: true, ..self })
+    }
+
+    fn return_from_leaf(mut self, tracee: &Tracee) -> Option<Cursor> {
+        let Some(link) = self.link() else { return self.pop(tracee, self.sp()) };
+        self.registers[PC] = link;
+        // A call has overwritten the link register.
+        (!self.is_after_call).then_some(Cursor { slot: None, is_after_call: true, ..self })
     }
 
     fn follow_frame_pointer(&self, tracee: &Tracee) -> Option<Cursor> {
-        let frame = self.registers[BP];
+        let frame = self.registers[FP];
         let mut caller = self.pop(tracee, frame.checked_add(8)?)?;
-        caller.registers[BP] = read_word(tracee, frame).filter(|saved| *saved != frame)?;
+        caller.registers[FP] = read_word(tracee, frame).filter(|saved| *saved != frame)?;
+        if LINK.is_some() {
+            // GCC puts the frame record at the stack pointer, and Go one word below it.
+            caller.registers[SP] = caller.registers[FP].checked_next_multiple_of(16)?;
+        }
         Some(caller)
     }
 
     fn interrupted_by_signal(&self, tracee: &Tracee) -> Option<Cursor> {
         let context = Ptr::<u64>::new(self.registers[SP].checked_add(SIGCONTEXT_OFFSET)?);
         let saved = tracee.read_array(context, IN_SIGCONTEXT.len()).ok()?;
-        Some(Cursor { registers: IN_SIGCONTEXT.map(|index| saved[index]), is_after_call: false })
+        let registers = IN_SIGCONTEXT.map(|index| saved[index as usize]);
+        Some(Cursor { registers, slot: None, is_after_call: false })
     }
 
     fn step_in_go(&self, binary: &Binary, address: u64, tracee: &Tracee) -> Option<Step> {
@@ -108,17 +109,33 @@ impl Cursor {
             return Some(Step::Outermost);
         }
         let size = function.frame_size(address)?;
+        if let Some(link) = LINK {
+            if size == 0 {
+                return self.return_from_leaf(tracee).map(Step::Caller);
+            }
+            let mut caller = self.pop(tracee, self.sp())?;
+            caller.registers[FP] = read_word(tracee, self.sp().checked_sub(8)?)?;
+            caller.registers[SP] = self.sp().checked_add(size)?;
+            // A signal handler injects these calls, and saves the link register in a small frame.
+            if matches!(function.name()?, "runtime.asyncPreempt" | "runtime.sigpanic") {
+                caller.registers[link] = read_word(tracee, caller.sp())?;
+                (caller.registers[SP], caller.is_after_call) = (caller.sp() + 16, false);
+            }
+            return Some(Step::Caller(caller));
+        }
         let slot = self.registers[SP].checked_add(size)?;
         let mut caller = self.pop(tracee, slot)?;
         if size >= 8 {
-            caller.registers[BP] = read_word(tracee, slot - 8)?;
+            caller.registers[FP] = read_word(tracee, slot - 8)?;
         }
         Some(Step::Caller(caller))
     }
 
     fn step_with_eh_frame(&self, binary: &Binary, address: u64, tracee: &Tracee) -> Option<Step> {
         let (start, data) = binary.section(".eh_frame")?;
-        let frames: EhFrame<Slice> = EhFrame::new(data, LittleEndian);
+        let mut frames: EhFrame<Slice> = EhFrame::new(data, LittleEndian);
+        // This only adds the rule for signed return addresses.
+        frames.set_vendor(Vendor::AArch64);
         let mut bases = BaseAddresses::default().set_eh_frame(start);
         let mut index = None;
         if let Some((start, data)) = binary.section(".eh_frame_hdr") {
@@ -138,17 +155,24 @@ impl Cursor {
         // Functions that need an expression, because they realign the stack, keep a frame pointer.
         let CfaRule::RegisterAndOffset { register, offset } = *row.cfa() else { return None };
         let cfa = value(register)?.wrapping_add_signed(offset);
-        let mut caller = Cursor { is_after_call: true, ..*self };
+        let column = LINK.unwrap_or(PC);
+        let slot = match row.register(Register(column as u16)) {
+            Some(RegisterRule::Offset(at)) => Some(cfa.wrapping_add_signed(at)),
+            Some(RegisterRule::ValOffset(_) | RegisterRule::Register(_)) => None,
+            None | Some(RegisterRule::SameValue) if LINK.is_some() && !self.is_after_call => None,
+            _ => return Some(Step::Outermost),
+        };
+        let mut caller = Cursor { slot, is_after_call: true, ..*self };
         caller.registers[SP] = cfa;
         for (number, target) in (0..).zip(&mut caller.registers) {
             *target = match row.register(Register(number)) {
                 Some(RegisterRule::Offset(at)) => read_word(tracee, cfa.wrapping_add_signed(at))?,
                 Some(RegisterRule::ValOffset(at)) => cfa.wrapping_add_signed(at),
                 Some(RegisterRule::Register(other)) => value(other)?,
-                _ if usize::from(number) == PC => return Some(Step::Outermost),
                 _ => continue,
             };
         }
+        caller.registers[PC] = caller.registers[column];
         Some(Step::Caller(caller))
     }
 }

@@ -6,6 +6,7 @@
 use super::{Context, Handled, fail, ok};
 use crate::ipc::Boot;
 use crate::ptrace::Address;
+use crate::syscall::table::nr;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
@@ -17,15 +18,15 @@ pub(crate) fn capped_open_files(boot: &Boot) -> Option<u64> {
 
 /// Returns true if [`translate_limit`] handles this syscall on a node.
 pub(crate) fn translates_limit(boot: &Boot, number: i64) -> bool {
-    matches!(number, libc::SYS_getrlimit | libc::SYS_setrlimit | libc::SYS_prlimit64)
+    matches!(number, nr::getrlimit | nr::setrlimit | nr::prlimit64)
         && capped_open_files(boot).is_some()
 }
 
 pub(super) fn translate_limit(cx: &mut Context<'_>) -> Handled {
     let [first, second, third, fourth, ..] = cx.call.arguments;
     let [pid, resource, mut new, old] = match cx.call.number {
-        libc::SYS_getrlimit => [0, first, 0, second],
-        libc::SYS_setrlimit => [0, first, second, 0],
+        nr::getrlimit => [0, first, 0, second],
+        nr::setrlimit => [0, first, second, 0],
         _ => [first, second, third, fourth],
     };
     let limits = capped_open_files(&cx.node.boot).zip(cx.node.boot.limits.open_files);
@@ -42,7 +43,7 @@ pub(super) fn translate_limit(cx: &mut Context<'_>) -> Handled {
         cx.tracee.write(capped, &[soft.min(cap), hard.min(cap)])?;
         new = capped.raw();
     }
-    cx.tracee.execute(libc::SYS_prlimit64, &[pid, resource, new, old])?;
+    cx.tracee.execute(nr::prlimit64, &[pid, resource, new, old])?;
     let old = Address::new(old).cast::<[u64; 2]>();
     if let Some(real) = cx.tracee.read_optional(old)? {
         cx.tracee.write(old, &real.map(|limit| if limit == cap { shown } else { limit }))?;

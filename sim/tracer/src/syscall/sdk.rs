@@ -62,7 +62,7 @@ pub(super) fn recover_open(cx: &mut Context<'_>, path: &[u8], flags: i32, errno:
     let default = cx.tracee.scratch();
     cx.tracee.write_array(default, format!("{SDK_FILE}\0").as_bytes())?;
     let flags = flags & (libc::O_ACCMODE | libc::O_APPEND | libc::O_CLOEXEC);
-    match cx.tracee.execute(libc::SYS_open, &[default.raw(), flags as u64]) {
+    match cx.tracee.open(default, flags) {
         Err(Failure::Errno(_)) => {
             cx.node.sdk_files.has_lost_records = true;
             fail(errno)

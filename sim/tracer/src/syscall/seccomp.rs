@@ -43,7 +43,7 @@ pub(crate) fn filter(
         let creators = table::DESCRIPTOR_CREATORS;
         allowed.retain(|number, _| *number != libc::SYS_fcntl && !creators.contains(number));
     }
-    allowed.retain(|number, _| !traps(*number));
+    allowed.retain(|number, _| *number >= 0 && !traps(*number));
     let filter =
         SeccompFilter::new(allowed, SeccompAction::Trace(0), SeccompAction::Allow, SECCOMP_ARCH);
     filter.expect("the two actions differ").try_into().expect("the filter is short enough")

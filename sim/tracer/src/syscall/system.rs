@@ -2,6 +2,7 @@
 //! node's limits.
 
 use super::{Action, Context, Handled, fail, io, ok};
+use crate::arch::ARCH_SET_CPUID;
 use crate::node::Tid;
 use crate::procfs::{KERNEL_RELEASE, KERNEL_VERSION};
 use crate::ptrace::{Address, Buffers, Ptr};
@@ -118,7 +119,7 @@ pub(super) fn prctl(cx: &mut Context<'_>, option: i32, _: u64) -> Handled {
 }
 
 pub(super) fn arch_prctl(cx: &mut Context<'_>, option: u64, _: u64) -> Handled {
-    if option == crate::arch::TRAP_CPUID.arguments[0] {
+    if option == ARCH_SET_CPUID {
         return cx.refuse("arch_prctl(ARCH_SET_CPUID)", Errno::NODEV);
     }
     Ok(Action::PassThrough)

@@ -124,11 +124,11 @@ pub(super) fn read(
         return Err(service.at.error(format!("`{name}` has neither `image` nor `build`")));
     }
     // Every node has an init process, and runs on this platform.
-    fields.entries.retain(|(key, node)| {
-        !matches!(
-            (key.as_str(), node.text()),
-            ("init", Ok("true")) | ("platform", Ok("linux/amd64"))
-        )
+    fields.entries.retain(|(key, node)| match (key.as_str(), node.text()) {
+        ("init", Ok("true")) => false,
+        ("platform", Ok("linux/amd64")) => !cfg!(target_arch = "x86_64"),
+        ("platform", Ok("linux/arm64" | "linux/arm64/v8")) => !cfg!(target_arch = "aarch64"),
+        _ => true,
     });
     fields.discard(&MANAGEMENT_KEYS);
     deploy.finish(remarks);

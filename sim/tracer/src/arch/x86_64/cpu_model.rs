@@ -1,7 +1,9 @@
 //! The processor that nodes see: x86-64-v3 with AES, and without `rdrand` and `rdseed`. Features
 //! that the host lacks are missing, and the layout of `xsave` is the host's.
 
-use super::TRAP_CPUID;
+use crate::arch::{ARCH_SET_CPUID, Call};
+use crate::error::Error;
+use crate::ptrace::{Failure, Tracee};
 use std::arch::x86_64::{__cpuid_count, CpuidResult};
 
 const BRAND: &[u8] = b"Virtual CPU @ 2.00GHz";
@@ -23,8 +25,19 @@ const AT_MINSIGSTKSZ: u64 = 51;
 
 /// The entries of the auxiliary vector that describe the processor. The signal stack is large
 /// enough for a host with AVX-512.
-pub(crate) const AUXILIARY_VALUES: [(u64, u64); 3] =
-    [(libc::AT_HWCAP, LEAF_1_EDX as u64), (libc::AT_HWCAP2, 0), (AT_MINSIGSTKSZ, 3632)];
+pub(crate) fn auxiliary_values() -> [(u64, u64); 3] {
+    [(libc::AT_HWCAP, LEAF_1_EDX as u64), (libc::AT_HWCAP2, 0), (AT_MINSIGSTKSZ, 3632)]
+}
+
+/// Every x86-64 host can trap `rdtsc`, and has pages of 4 KiB.
+pub(crate) fn check_host() -> Result<(), Error> {
+    Ok(())
+}
+
+/// Makes `cpuid` raise SIGSEGV in a new program, if the processor has CPUID faulting.
+pub(crate) fn apply(tracee: &mut Tracee) -> Result<(), Failure> {
+    tracee.execute_raw(Call::new(libc::SYS_arch_prctl, &[ARCH_SET_CPUID, 0])).map(drop)
+}
 
 fn host_cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
     let CpuidResult { eax, ebx, ecx, edx } = __cpuid_count(leaf, subleaf);
@@ -65,6 +78,36 @@ pub(super) fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
     }
 }
 
+/// Returns one CPU's entry in `/proc/cpuinfo`. It lists the feature flags of x86-64-v2; programs
+/// detect further features with `cpuid`.
+pub(crate) fn describe_cpu(cpu: u32, count: u32) -> String {
+    format!(
+        "\
+processor\t: {cpu}
+vendor_id\t: GenuineIntel
+cpu family\t: 6
+model\t\t: 85
+model name\t: Virtual CPU @ 2.00GHz
+stepping\t: 4
+cpu MHz\t\t: 2000.000
+cache size\t: 16384 KB
+physical id\t: 0
+siblings\t: {count}
+core id\t\t: {cpu}
+cpu cores\t: {count}
+apicid\t\t: {cpu}
+fpu\t\t: yes
+flags\t\t: fpu tsc cx8 cmov clflush mmx fxsr sse sse2 syscall nx lm constant_tsc nonstop_tsc pni \
+ssse3 cx16 sse4_1 sse4_2 popcnt lahf_lm
+bogomips\t: 4000.00
+clflush size\t: 64
+cache_alignment\t: 64
+address sizes\t: 46 bits physical, 48 bits virtual
+
+"
+    )
+}
+
 /// Describes what programs can learn about the host's processor.
 pub(crate) fn describe_host() -> String {
     let info = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
@@ -79,7 +122,7 @@ pub(crate) fn describe_host() -> String {
 /// Ends the process with exit code 0 if `cpuid` can be made to raise SIGSEGV. Some hypervisors
 /// accept the request and ignore it.
 #[expect(unsafe_code, reason = "rustix has no wrappers for these calls")]
-pub(crate) fn exit_if_cpuid_faults() {
+pub(crate) fn exit_if_fixed() {
     extern "C" fn exit(_: i32) {
         // SAFETY: `_exit` is async-signal-safe.
         unsafe { libc::_exit(0) }
@@ -87,7 +130,7 @@ pub(crate) fn exit_if_cpuid_faults() {
     // SAFETY: the handler does not return, and `ARCH_SET_CPUID` takes no pointer.
     unsafe {
         libc::signal(libc::SIGSEGV, exit as *const () as libc::sighandler_t);
-        libc::syscall(TRAP_CPUID.number, TRAP_CPUID.arguments[0], 0_u64);
+        libc::syscall(libc::SYS_arch_prctl, ARCH_SET_CPUID, 0_u64);
     }
     std::hint::black_box(host_cpuid(0, 0));
 }

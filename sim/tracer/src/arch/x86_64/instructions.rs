@@ -1,17 +1,41 @@
 //! Emulates `rdtsc`, `rdtscp` and `cpuid`, which expose the host's time or processor. Tracees are
 //! configured so that these instructions raise SIGSEGV.
 
+use super::Registers;
 use super::cpu_model::cpuid;
-use super::{Call, Registers};
+use crate::node::{Node, Tid};
+use crate::ptrace::Tracee;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-/// The syscall `arch_prctl(ARCH_SET_CPUID, 0)`, which makes `cpuid` raise SIGSEGV. It fails on
-/// processors without CPUID faulting.
-pub(crate) const TRAP_CPUID: Call =
-    Call { number: libc::SYS_arch_prctl, arguments: [0x1012, 0, 0, 0, 0, 0] };
+/// As much code as the shortest instruction has.
+pub(crate) type CodeUnit = [u8; 1];
 
-/// The `int3` instruction, which raises SIGTRAP.
-pub(crate) const BREAKPOINT: u8 = 0xcc;
+const INT3: u8 = 0xcc;
+pub(crate) const BREAKPOINT: CodeUnit = [INT3];
+/// The `si_code` of a breakpoint's SIGTRAP.
+pub(crate) const BREAKPOINT_CODE: i32 = libc::SI_KERNEL;
+/// The `si_code` after a single step, and after one over a syscall.
+pub(crate) const STEP_CODES: [i32; 2] = [libc::TRAP_TRACE, libc::TRAP_BRKPT];
+/// The number of bytes that the functions of this module examine.
+pub(crate) const CODE_BYTES: usize = 5;
+
+thread_local! {
+    /// Earlier results of `cpuid`, which is slow in a virtual machine, by leaf and subleaf.
+    static CPUID: RefCell<BTreeMap<(u32, u32), [u32; 4]>> = RefCell::default();
+}
+
+/// Returns the code that makes the function of the vDSO at `_function` jump to `target`.
+pub(crate) fn encode_jump(_function: std::ops::Range<u64>, target: u64) -> Option<Vec<u8>> {
+    const MOV_RAX: [u8; 2] = [0x48, 0xb8];
+    const JMP_RAX: [u8; 2] = [0xff, 0xe0];
+    Some([&MOV_RAX[..], &target.to_le_bytes(), &JMP_RAX].concat())
+}
+
+/// x86-64 has no LL/SC sequences.
+pub(crate) fn exclusive_sequence_exits(_: &Tracee) -> Option<Vec<u64>> {
+    None
+}
 
 /// Returns true if the tracer can replace the instruction at the start of `code` with a breakpoint,
 /// and later execute it in a single step. That excludes the instructions that the tracer handles
@@ -19,7 +43,7 @@ pub(crate) const BREAKPOINT: u8 = 0xcc;
 pub(crate) fn can_have_breakpoint(code: &[u8]) -> bool {
     const PUSHF: u8 = 0x9c;
     !code.starts_with(&super::SYSCALL_INSTRUCTION)
-        && !matches!(code.first(), Some(&(PUSHF | BREAKPOINT)))
+        && !matches!(code.first(), Some(&(PUSHF | INT3)))
         && Instruction::decode(code).is_none()
 }
 
@@ -55,31 +79,25 @@ impl Instruction {
         }
     }
 
-    /// Emulates the instruction and returns the resulting registers. `cache` holds earlier results
-    /// of `cpuid`, which is slow in a virtual machine.
-    pub(crate) fn emulate(
-        self,
-        mut registers: Registers,
-        monotonic: u64,
-        cpu: u32,
-        cache: &mut BTreeMap<(u32, u32), [u32; 4]>,
-    ) -> Registers {
+    /// Emulates the instruction and returns the resulting registers.
+    pub(crate) fn emulate(self, mut registers: Registers, node: &Node, tid: Tid) -> Registers {
         if let Instruction::Cpuid = self {
             let key = (registers.get(libc::RAX) as u32, registers.get(libc::RCX) as u32);
-            let values = *cache.entry(key).or_insert_with(|| cpuid(key.0, key.1));
+            let values =
+                CPUID.with_borrow_mut(|it| *it.entry(key).or_insert_with(|| cpuid(key.0, key.1)));
             for (register, value) in [libc::RAX, libc::RBX, libc::RCX, libc::RDX].iter().zip(values)
             {
                 registers.set(*register, value.into());
             }
             return registers.advanced(2);
         }
-        let ticks = monotonic.wrapping_mul(TICKS);
+        let ticks = node.clock.monotonic.wrapping_mul(TICKS);
         registers.set(libc::RAX, ticks & 0xffff_ffff);
         registers.set(libc::RDX, ticks >> 32);
         if let Instruction::Rdtsc = self {
             return registers.advanced(2);
         }
-        registers.set(libc::RCX, cpu.into());
+        registers.set(libc::RCX, node.cpu_of(tid).into());
         registers.advanced(3)
     }
 }

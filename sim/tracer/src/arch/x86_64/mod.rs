@@ -2,45 +2,49 @@
 
 pub(crate) mod cpu_model;
 mod decoder;
+pub(crate) mod frames;
 mod instructions;
-mod vdso;
 
 pub(crate) use decoder::{decode_operations, loaded_addresses};
-pub(crate) use instructions::{
-    BREAKPOINT, Instruction, TRAP_CPUID, can_have_breakpoint, is_atomic,
-};
-pub(crate) use vdso::{ClockPage, Vdso};
+pub(crate) use instructions::*;
+
+use super::Call;
+use crate::ptrace::{Failure, Tracee, plain_struct};
+use crate::syscall::Timespec;
 
 /// The `syscall` instruction.
 pub(crate) const SYSCALL_INSTRUCTION: [u8; 2] = [0x0f, 0x05];
 pub(crate) const SECCOMP_ARCH: seccompiler::TargetArch = seccompiler::TargetArch::x86_64;
-/// The offset of a syscall's result for `PTRACE_PEEKUSER`.
-pub(crate) const RESULT_OFFSET: u64 = libc::RAX as u64 * 8;
-/// The code segment selector of a 64-bit process.
-const USER_CS: u64 = 0x33;
+/// The column of the syscall table that has this architecture's numbers.
+pub(crate) const SYSCALL_COLUMN: usize = 0;
+pub(crate) const RESTARTS_WITH_SAVED_ARGUMENT: bool = false;
+pub(crate) const ELF_MACHINE: u16 = elf::abi::EM_X86_64;
+pub(crate) const HAS_SNAPSHOTS: bool = true;
+/// `NT_X86_XSTATE`.
+pub(crate) const VECTOR_REGISTER_SET: u64 = 0x202;
+/// The bytes between the fields of `struct epoll_event`.
+pub(crate) const EPOLL_PADDING: usize = 0;
 
-/// A syscall with its arguments.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Call {
-    pub(crate) number: i64,
-    pub(crate) arguments: [u64; 6],
-}
-
-impl Call {
-    pub(crate) fn new(number: i64, given: &[u64]) -> Call {
-        let mut arguments = [0; 6];
-        arguments[..given.len()].copy_from_slice(given);
-        Call { number, arguments }
-    }
-
-    /// Returns the same call with one argument replaced.
-    pub(crate) fn with(mut self, index: usize, value: u64) -> Call {
-        self.arguments[index] = value;
-        self
+plain_struct! {
+    pub(crate) struct Stat {
+        device: u64, inode: u64, links: u64, mode: u32, owner: [u32; 3], special_device: u64,
+        size: u64, block_size: u64, blocks: u64,
+        accessed: Timespec, modified: Timespec, changed: Timespec, unused: [u64; 3],
     }
 }
 
-/// The general registers, in the layout of `PTRACE_GETREGS`.
+impl Tracee {
+    pub(crate) fn set_registers(&self, registers: &Registers) -> Result<(), Failure> {
+        self.write_register_set(elf::abi::NT_PRSTATUS, bytemuck::bytes_of(&registers.0))
+    }
+
+    /// Reads the syscall's return value at a syscall-exit-stop.
+    pub(crate) fn result(&self) -> Result<i64, Failure> {
+        Ok(self.request_word(libc::PTRACE_PEEKUSER, libc::RAX as u64 * 8)? as i64)
+    }
+}
+
+/// The general registers, in the layout of `NT_PRSTATUS`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Registers(pub(crate) [u64; 27]);
 
@@ -71,10 +75,6 @@ impl Registers {
     pub(crate) fn with_stack_pointer(mut self, address: u64) -> Registers {
         self.set(libc::RSP, address);
         self
-    }
-
-    pub(crate) fn is_64_bit(&self) -> bool {
-        self.get(libc::CS) == USER_CS
     }
 
     /// Returns registers that make the kernel execute `call` instead of the syscall that the thread

@@ -6,6 +6,7 @@ use super::resolve::Target;
 use crate::node::{File, Object};
 use crate::ptrace::Address;
 use crate::storage::OpenFile;
+use crate::syscall::table::nr;
 use crate::syscall::{Action, Context, Fd, Handled, PathPtr, fail, ok};
 use rustix::fs::{self, AtFlags, OFlags, SeekFrom};
 use rustix::io::Errno;
@@ -113,7 +114,7 @@ fn encode_entry(
     let mut entry = [inode.to_ne_bytes(), offset.to_ne_bytes()].concat();
     entry.extend((length as u16).to_ne_bytes());
     entry.resize(length, 0);
-    let is_old = cx.call.number == libc::SYS_getdents;
+    let is_old = cx.call.number == nr::getdents;
     let (type_at, name_at) = if is_old { (length - 1, 18) } else { (18, 19) };
     entry[type_at] = (mode >> 12) as u8;
     entry[name_at..][..name.len()].copy_from_slice(name);

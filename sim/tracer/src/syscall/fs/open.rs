@@ -114,7 +114,7 @@ fn open_file(
         if let Some(path) = cx.node.redirect_init_output(file) {
             let name = cx.tracee.scratch();
             cx.tracee.write_array(name, format!("{path}\0").as_bytes())?;
-            return cx.tracee.execute(libc::SYS_open, &[name.raw(), flags as u64, 0]).and_then(ok);
+            return cx.tracee.open(name, flags).and_then(ok);
         }
     }
     if let Some(file) = existing

@@ -3,6 +3,7 @@
 
 use super::resolve::Target;
 use super::{NANOS_PER_SECOND, direct};
+use crate::arch::Stat;
 use crate::disk::{PAGE_SIZE, Times};
 use crate::node::Object;
 use crate::ptrace::{Failure, Ptr, plain_struct};
@@ -34,14 +35,6 @@ const BYTES_PER_INODE: u64 = 16_384;
 /// The major number of `/dev/pts/N`, by which glibc recognises a terminal.
 const PTS_MAJOR: u32 = 136;
 const ST_VALID: u64 = 0x20;
-
-plain_struct! {
-    pub(in crate::syscall) struct Stat {
-        device: u64, inode: u64, links: u64, mode: u32, owner: [u32; 3], special_device: u64,
-        size: u64, block_size: u64, blocks: u64,
-        accessed: Timespec, modified: Timespec, changed: Timespec, unused: [u64; 3],
-    }
-}
 
 plain_struct! {
     // The timestamps are declared as `Timespec`, which has the same layout as `statx_timestamp` for
@@ -154,15 +147,15 @@ fn stat_target(cx: &mut Context<'_>, target: Target, buffer: Ptr<Stat>) -> Handl
         host.mode = libc::S_IFCHR | host.mode & !libc::S_IFMT;
         host.special_device = makedev(PTS_MAJOR, 0);
     }
-    let Stat { device, inode, mode, links, size, blocks, .. } = host;
-    let times = Times::all(to_nanos(host.modified));
+    let Stat { device, inode, mode, size, blocks, .. } = host;
+    let (links, times) = (host.links as _, Times::all(to_nanos(host.modified)));
     let Status { device, inode, mode, links, size, blocks, times } =
         virtualize(cx, target, Status { device, inode, mode, links, size, blocks, times })?;
     let stat = Stat {
         device,
         inode,
         mode,
-        links,
+        links: links as _,
         size,
         blocks,
         block_size: PAGE_SIZE,

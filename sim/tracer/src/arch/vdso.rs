@@ -11,6 +11,7 @@ use procfs_core::FromRead;
 use procfs_core::process::{MMapPath, MemoryMaps};
 use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 use std::fs::File;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::ptr::NonNull;
 use std::sync::atomic::AtomicI64;
@@ -20,13 +21,7 @@ const PAGE: usize = 4096;
 /// The bytes reserved for each function in `vdso.s`.
 const SLOT: usize = 128;
 /// The vDSO functions that are replaced, in the order of their slots in `vdso.s`.
-const FUNCTIONS: [&str; 5] = [
-    "__vdso_clock_gettime",
-    "__vdso_gettimeofday",
-    "__vdso_time",
-    "__vdso_getcpu",
-    "__vdso_getrandom",
-];
+const FUNCTIONS: [&str; 5] = ["clock_gettime", "gettimeofday", "time", "getcpu", "getrandom"];
 /// The number of clock reads that a node may make at one virtual instant. After that many, the
 /// running thread is assumed to be busy-waiting.
 const READ_BUDGET: i64 = 20_000;
@@ -42,10 +37,12 @@ const CPU: usize = 6;
 /// The nanoseconds that each `clock_gettime` takes, and their sum that the clocks still lack.
 const READ_COST: usize = 7;
 const READ_TIME: usize = 8;
-const WORDS: usize = 9;
+/// The last value of Arm's counter that a program has read.
+const COUNTER: usize = 9;
+const WORDS: usize = COUNTER + 1;
 
 std::arch::global_asm!(
-    include_str!("vdso.s"),
+    include_str!(concat!(env!("SQUALL_ARCH"), "/vdso.s")),
     slot = const SLOT,
     wall = const WALL * 8,
     monotonic = const MONOTONIC * 8,
@@ -60,7 +57,7 @@ std::arch::global_asm!(
         | 1 << libc::CLOCK_MONOTONIC_COARSE | 1 << libc::CLOCK_BOOTTIME,
     clock_gettime = const libc::SYS_clock_gettime,
     gettimeofday = const libc::SYS_gettimeofday,
-    time = const libc::SYS_time,
+    time = const crate::syscall::table::nr::time,
     sched_yield = const libc::SYS_sched_yield,
     enosys = const libc::ENOSYS,
 );
@@ -78,7 +75,7 @@ impl ClockPage {
     pub(crate) const FILE_SIZE: u64 = 2 * PAGE as u64;
     /// The offset in that file of the code for injected syscalls, and of their arguments.
     pub(crate) const STUB: u64 = (PAGE + SLOT * FUNCTIONS.len()) as u64;
-    pub(crate) const ARGUMENTS: std::ops::Range<u64> = 128..PAGE as u64;
+    pub(crate) const ARGUMENTS: Range<u64> = 128..PAGE as u64;
 
     pub(crate) fn new(file: &File) -> Result<ClockPage, Error> {
         file.write_all_at(&squall_vdso_code, PAGE as u64).during("write the clock page")?;
@@ -116,6 +113,14 @@ impl ClockPage {
         words[MICROSECONDS].store((wall % SECOND / 1000) as i64, Relaxed);
     }
 
+    /// Returns `ticks`, or more if that is needed to exceed the previous result.
+    #[cfg(target_arch = "aarch64")]
+    pub(super) fn advance_counter(&self, ticks: u64) -> u64 {
+        let next = self.words()[COUNTER].load(Relaxed).saturating_add(1).max(ticks as i64);
+        self.words()[COUNTER].store(next, Relaxed);
+        next as u64
+    }
+
     pub(crate) fn set_cpu(&self, cpu: u32) {
         self.words()[CPU].store(cpu.into(), Relaxed);
     }
@@ -141,9 +146,9 @@ impl Drop for ClockPage {
     }
 }
 
-/// The vDSO functions to patch: for each, its offset in the vDSO and its slot in `vdso.s`.
+/// The vDSO functions to patch: for each, its offsets in the vDSO and its slot in `vdso.s`.
 #[derive(Debug)]
-pub(crate) struct Vdso(Vec<(u64, usize)>);
+pub(crate) struct Vdso(Vec<(Range<u64>, usize)>);
 
 impl Vdso {
     /// Reads the tracer's own vDSO, which is the same as that of every other process.
@@ -161,20 +166,22 @@ impl Vdso {
         let (symbols, names) = tables.ok_or("it has no symbols").during(operation)?;
         let functions = symbols.iter().filter_map(|symbol| {
             let name = names.get(symbol.st_name as usize).ok()?;
-            Some((symbol.st_value, FUNCTIONS.iter().position(|function| *function == name)?))
+            let name = name.strip_prefix("__vdso_").or(name.strip_prefix("__kernel_"))?;
+            let slot = FUNCTIONS.iter().position(|function| *function == name)?;
+            Some((symbol.st_value..symbol.st_value + symbol.st_size, slot))
         });
         Ok(Vdso(functions.collect()))
     }
 
     /// Returns the jump instructions to write into a process's vDSO, each with its address. `vdso`
     /// and `clock` are the addresses at which the process has mapped the vDSO and the clock file.
-    pub(crate) fn patches(&self, vdso: u64, clock: u64) -> impl Iterator<Item = (u64, Vec<u8>)> {
-        const MOV_RAX: [u8; 2] = [0x48, 0xb8];
-        const JMP_RAX: [u8; 2] = [0xff, 0xe0];
-        self.0.iter().map(move |(offset, slot)| {
+    /// Returns `None` if they are too far apart for a jump.
+    pub(crate) fn patches(&self, vdso: u64, clock: u64) -> Option<Vec<(u64, Vec<u8>)>> {
+        let patch = |(Range { start, end }, slot): &(Range<u64>, usize)| {
             let target = clock + (PAGE + slot * SLOT) as u64;
-            (vdso + offset, [&MOV_RAX[..], &target.to_le_bytes(), &JMP_RAX].concat())
-        })
+            Some((vdso + start, super::encode_jump(vdso + start..vdso + end, target)?))
+        };
+        self.0.iter().map(patch).collect()
     }
 }
 
@@ -185,6 +192,7 @@ mod tests {
     #[test]
     fn the_clock_functions_are_found_in_the_vdso() {
         let Vdso(functions) = Vdso::read().unwrap();
-        assert!((0..4).all(|slot| functions.iter().any(|(_, found)| *found == slot)));
+        let count = if cfg!(target_arch = "x86_64") { 4 } else { 2 };
+        assert!((0..count).all(|slot| functions.iter().any(|(_, found)| *found == slot)));
     }
 }

@@ -1,0 +1,12 @@
+//! Sets `cfg(can_trace)` and `SQUALL_ARCH` for the platforms that have a directory in `src/arch`.
+
+#[expect(clippy::disallowed_methods, reason = "Cargo names the target in environment variables")]
+fn main() {
+    println!("cargo::rerun-if-changed=build.rs");
+    println!("cargo::rustc-check-cfg=cfg(can_trace)");
+    let target = |key| std::env::var(format!("CARGO_CFG_TARGET_{key}")).unwrap_or_default();
+    if target("OS") == "linux" && matches!(target("ARCH").as_str(), "x86_64" | "aarch64") {
+        println!("cargo::rustc-cfg=can_trace");
+        println!("cargo::rustc-env=SQUALL_ARCH={}", target("ARCH"));
+    }
+}
