@@ -47,8 +47,8 @@ program after its `stop_timeout`.
 
 Left out: computing takes no time, so runs say nothing about speed. There is no IPv6, no \
 multicast and no io_uring. A run warns when a program makes a syscall that squall refuses, or uses \
-something that can make two runs differ. Real programs need Linux 5.12 or later on x86-64, user \
-namespaces and ptrace.";
+something that can make two runs differ. Real programs need Linux 5.12 or later on x86-64 or \
+6.12 on Arm, user namespaces and ptrace.";
 
 /// The protocol whose nodes are real programs. Run it through [`subject`].
 #[derive(Debug)]
