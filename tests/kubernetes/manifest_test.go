@@ -3,6 +3,7 @@ package kubernetes
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -49,10 +50,23 @@ func check(manifest []byte) error {
 	if claim == nil || job == nil || job.Name == "" || len(job.Spec.Template.Spec.Containers) != 1 {
 		return fmt.Errorf("expected a claim, and a named Job with one container")
 	}
-	if err := checkShards(job.Spec); err != nil {
-		return err
+	pod := job.Spec.Template.Spec
+	return cmp.Or(checkShards(job.Spec), checkPrivileges(pod), checkResults(pod, claim))
+}
+
+func checkPrivileges(pod corev1.PodSpec) error {
+	security := cmp.Or(pod.Containers[0].SecurityContext, &corev1.SecurityContext{})
+	switch {
+	case security.SeccompProfile == nil || security.SeccompProfile.Type != corev1.SeccompProfileTypeUnconfined:
+		return fmt.Errorf("seccompProfile is not Unconfined")
+	case security.AppArmorProfile == nil || security.AppArmorProfile.Type != corev1.AppArmorProfileTypeUnconfined:
+		return fmt.Errorf("appArmorProfile is not Unconfined")
+	case security.ProcMount == nil || *security.ProcMount != corev1.UnmaskedProcMount:
+		return fmt.Errorf("procMount is not Unmasked")
+	case pod.HostUsers == nil || *pod.HostUsers:
+		return fmt.Errorf("procMount needs hostUsers: false")
 	}
-	return checkResults(job.Spec.Template.Spec, claim)
+	return nil
 }
 
 func checkShards(spec batchv1.JobSpec) error {
@@ -123,6 +137,10 @@ func TestMistakesAreRejected(t *testing.T) {
 		{"backoffLimitPerIndex", "backoffLimit", "no backoffLimit"},
 		{"completions: 8", "completions: 9", "--shard"},
 		{"mountPath: /results", "mountPath: /data", "--out"},
+		{"Unconfined", "RuntimeDefault", "seccompProfile"},
+		{"appArmorProfile", "#", "appArmorProfile"},
+		{"Unmasked", "Default", "procMount"},
+		{"hostUsers: false", "", "hostUsers"},
 	} {
 		err := check(bytes.Replace(readManifest(t), []byte(mistake.right), []byte(mistake.wrong), 1))
 		if err == nil || !strings.Contains(err.Error(), mistake.message) {

@@ -70,7 +70,7 @@ pub(crate) fn check_tracing() -> Finding {
     match trace_trivial_program() {
         Ok(()) => Finding::satisfied("programs run here in namespaces of their own"),
         Err(error) => {
-            Finding::missing(&format!("programs cannot run here: {error}"), remedy(&error))
+            Finding::missing(&format!("programs cannot run here: {error}"), &remedy(&error))
         }
     }
 }
@@ -84,24 +84,49 @@ fn trace_trivial_program() -> Result<(), Error> {
     Tracer::start(&Settings::default())?.request(&request).map(drop)
 }
 
-fn remedy(error: &Error) -> &'static str {
-    let sysctls: &[Sysctl] = match error {
-        Error::Platform => return "run squall on Linux on x86-64, or on Arm with 4 KiB pages",
-        Error::OldKernel(_) => return "upgrade the kernel",
-        Error::Exec { .. } => return "install coreutils",
-        Error::Namespaces(_) => &NAMESPACE_SYSCTLS,
-        Error::Ptrace(_) => &PTRACE_SYSCTLS,
-        _ => return "report this error as a bug in squall",
-    };
-    if fs::exists("/.dockerenv").unwrap_or(false) {
-        return "start the container with `--privileged`";
-    }
-    for (file, value, remedy) in sysctls {
-        if fs::read_to_string(format!("/proc/sys/{file}")).is_ok_and(|text| text.trim() == *value) {
-            return remedy;
+/// Returns what to do about a tracer that cannot start programs, with a line for each obstacle.
+pub(crate) fn remedy(error: &Error) -> String {
+    let (sysctls, fallback): (&[Sysctl], _) = match error {
+        Error::Platform => {
+            return "run squall on Linux on x86-64, or on Arm with 4 KiB pages".into();
         }
+        Error::Exec { .. } => return "install coreutils".into(),
+        Error::OldKernel(_) => (&[], "upgrade the kernel"),
+        Error::Namespaces(_) => (&NAMESPACE_SYSCTLS, "run squall as root"),
+        Error::Ptrace(_) => (&PTRACE_SYSCTLS, "run squall as root"),
+        _ => return "report this error as a bug in squall".into(),
+    };
+    let read = |file: &str| fs::read_to_string(format!("/proc/{file}")).unwrap_or_default();
+    let profile = read("self/attr/apparmor/current");
+    let mut lines = describe_restrictions(&read("self/status"), &profile, &read("self/mounts"));
+    let active = sysctls.iter().filter(|it| read(&format!("sys/{}", it.0)).trim() == it.1);
+    lines.extend(active.map(|(_, _, command)| format!("on the host: {command}")));
+    if lines.is_empty() { fallback.into() } else { lines.join("\n") }
+}
+
+/// Lists all restrictions of a process, since an errno does not identify the one that caused it.
+fn describe_restrictions(status: &str, apparmor_profile: &str, mounts: &str) -> Vec<String> {
+    const CAP_SETFCAP: u64 = 1 << 31;
+    // Mounts on these empty directories do not prevent a new mount of procfs.
+    const EMPTY: [&str; 2] = ["/proc/sys/fs/binfmt_misc", "/proc/fs/nfsd"];
+    let field = |name| status.lines().find_map(|it| it.strip_prefix(name)?.split('\t').nth(1));
+    let mut lines = Vec::new();
+    let mut add = |fact: &str, option| lines.push(format!("{fact}; a container needs `{option}`"));
+    if field("Seccomp:") == Some("2") {
+        add("a seccomp filter is active", "--security-opt=seccomp=unconfined");
     }
-    "run squall as root"
+    if let Some(name) = apparmor_profile.trim_end().strip_suffix(" (enforce)") {
+        add(&format!("AppArmor enforces {name}"), "--security-opt=apparmor=unconfined");
+    }
+    let mut targets = mounts.lines().filter_map(|line| line.split(' ').nth(1));
+    if let Some(path) = targets.find(|it| it.starts_with("/proc/") && !EMPTY.contains(it)) {
+        add(&format!("a mount masks {path}"), "--security-opt=systempaths=unconfined");
+    }
+    let capabilities = field("CapEff:").and_then(|it| u64::from_str_radix(it, 16).ok());
+    if field("Uid:") == Some("0") && capabilities.is_some_and(|it| it & CAP_SETFCAP == 0) {
+        add("root lacks the capability to map its id", "--cap-add=SETFCAP");
+    }
+    lines
 }
 
 #[cfg(test)]

@@ -37,6 +37,7 @@ pages! {
         crash_states "crash-states": "test a store against torn writes and every power loss"
         code_coverage "code-coverage": "the error handling of real programs that no run reached"
         ci "ci": "tests, nightly sweeps and several machines"
+        containers "containers": "run squall in Docker, podman or Kubernetes"
     }
     "your protocol" {
         protocols "protocols": "nodes, messages and clients"

@@ -43,7 +43,7 @@ pub(crate) fn run_doctor(
                 exit = Exit::Violated;
                 let head = console.paint.failure("lacks");
                 console.print_line(&format!("{head}   {name}: {what}"))?;
-                console.print_line(&format!("        {remedy}"))?;
+                console.print_line(&format!("        {}", remedy.replace('\n', "\n        ")))?;
             }
         }
     }

@@ -351,7 +351,7 @@ impl Run {
         let name = self.roster.name(node);
         match error {
             Error::Platform | Error::OldKernel(_) | Error::Namespaces(_) | Error::Ptrace(_) => {
-                self.error.get_or_init(|| setup_error(&format_args!("{name}: {error}")));
+                self.error.get_or_init(|| setup_error(error));
             }
             Error::StepLimit { stack, .. } => {
                 let stack = super::dumps::summarize_stack(stack);
@@ -494,6 +494,9 @@ fn client_target(plan: &Plan, config: &Config) -> Option<(String, u16)> {
     Some((config.target_kind()?.to_string(), config.port.unwrap_or(client.port())))
 }
 
-fn setup_error(error: &dyn std::fmt::Display) -> PlanError {
-    PlanError(format!("programs cannot run here: {error}; `squall doctor` says what to do"))
+fn setup_error(error: &Error) -> PlanError {
+    if matches!(error, Error::Failed { .. } | Error::Terminated) {
+        return PlanError(format!("programs cannot run here: {error}"));
+    }
+    PlanError(format!("programs cannot run here: {error}\n{}", crate::doctor::remedy(error)))
 }

@@ -20,10 +20,18 @@ spec:
   template:
     spec:
       restartPolicy: Never
+      hostUsers: false # required for procMount
+      securityContext: { fsGroup: 1000 }
       containers:
         - name: sweep
           image: registry.example/squall
           command: [squall, sweep, all, --shard, auto/8, --out, /results/part-$(JOB_COMPLETION_INDEX)]
+          securityContext: # for real programs
+            capabilities: { drop: [ALL] }
+            allowPrivilegeEscalation: false
+            seccompProfile: { type: Unconfined }
+            appArmorProfile: { type: Unconfined }
+            procMount: Unmasked
           volumeMounts: [{ name: results, mountPath: /results }]
       volumes:
         - name: results

@@ -91,7 +91,7 @@ impl Init<'_> {
         rustix::thread::set_name(c"init").during("name init")?;
         rustix::system::sethostname(self.boot.host_name().as_bytes())
             .and_then(|()| rustix::system::setdomainname(b"(none)"))
-            .during("set the host name")?;
+            .map_err(|error| mounts::classify("set the host name", error))?;
 
         let root = match &self.volumes.overlay {
             Some(overlay) => self.mount_on_image(overlay)?,

@@ -23,6 +23,7 @@ tests![
     program_below_tmp_runs_with_private_tmp,
     files_beside_a_program_change_neither_free_space_nor_mounts,
     unprivileged_user_can_run_programs_when_root,
+    masked_proc_is_reported_with_its_remedy,
 ];
 
 fn shell_output(test: &str, script: &str) -> Vec<String> {
@@ -129,6 +130,13 @@ fn files_beside_a_program_change_neither_free_space_nor_mounts() {
         fs::write(path, vec![1; size]).expect("the directory is ours");
     }
     assert_eq!(shell_output("neighbours", &script), before);
+}
+
+fn masked_proc_is_reported_with_its_remedy() {
+    let script = "mount --bind /dev/null /proc/uptime && \"$0\" doctor long/images/boot.toml";
+    let output = Command::new("unshare").args(["-rm", "sh", "-c", script, TRIAL]).output().unwrap();
+    let remedy = "masks /proc/uptime; a container needs `--security-opt=systempaths=unconfined`";
+    assert!(String::from_utf8_lossy(&output.stdout).contains(remedy), "{output:?}");
 }
 
 fn unprivileged_user_can_run_programs_when_root() {
