@@ -15,15 +15,25 @@ from typing import Any
 
 GUIDE = Path(__file__).resolve().parent.parent / "sim/squall/guide"
 TOPIC = re.compile(r'^    "([^"]+)" \{\n(.*?)^    \}', re.MULTILINE | re.DOTALL)
-PAGE = re.compile(r'^ {8}\w+ "([^"]+)"(?: \+ "([^"]+)")?(?: \(formerly (\w+)\))?', re.MULTILINE)
+PAGE = re.compile(r'^ {8}\w+ "([^"]+)"(?: \+ "([^"]+)")?(?: \(formerly (.+?)\))?', re.MULTILINE)
 CONFIG = """\
 [book]
 title = "squall"
 [output.html]
+additional-css = ["book.css"]
 no-section-label = true
 playground.runnable = false
 print.enable = false
 [output.html.redirect]
+"""
+
+# Output has up to 100 columns, and diagrams need one font for letters and box-drawing characters.
+STYLE = """\
+:root { --content-max-width: 900px; --mono-font: "DejaVu Sans Mono", Menlo, Consolas, monospace; }
+pre > code { line-height: 1.2; }
+.language-console .hljs-comment { color: inherit; }
+table { width: 100%; }
+table td, table thead th { padding: 5px 12px; text-align: left; vertical-align: top; }
 """
 
 Schema = dict[str, Any]
@@ -42,7 +52,7 @@ def escape(text: str) -> str:
 
 def commands_page(squall: str) -> str:
     overview = run(squall, "--help")
-    text = f"# Commands and flags\n\n```text\n{overview}```\n"
+    text = f"\n```text\n{overview}```\n"
     for name in re.findall(r"^  ([a-z]+)  ", overview, re.MULTILINE):
         if name != "help":
             text += f"\n## squall {name}\n\n```text\n{run(squall, 'help', name)}```\n"
@@ -62,25 +72,34 @@ def alternatives(root: Schema, schema: Schema | bool) -> Iterator[Schema]:
     yield from alternatives(root, schema.get("items", False))
 
 
+def value_lines(forms: list[Schema]) -> Iterator[str]:
+    for form in forms:
+        if "const" in form:
+            yield f"<br>`{form['const']}`: {escape(form.get('description', ''))}"
+        elif "enum" in form:
+            yield "<br>Values: " + ", ".join(f"`{value}`" for value in form["enum"]) + "."
+
+
 def key_rows(root: Schema, schema: Schema, prefix: str) -> Iterator[str]:
     for table in alternatives(root, schema):
         for name, key in table.get("properties", {}).items():
             forms = [*alternatives(root, key), table]
             about = next((form["description"] for form in forms if "description" in form), "")
-            values = [it for form in forms for it in form.get("enum", [form.get("const")]) if it]
-            if values:
-                about += " Values: " + ", ".join(f"`{value}`" for value in values) + "."
+            about = escape(about)
+            if name not in ("allow", "deny"):  # The page of warnings has their values.
+                about += "".join(value_lines(forms))
             default = forms[0].get("default")
             shown = f"`{json.dumps(default)}`" if isinstance(default, str | int) else ""
-            yield f"| `{prefix}{name}` | {escape(shown)} | {escape(about)} |\n"
+            yield f"| `{prefix}{name}` | {escape(shown)} | {about} |\n"
             yield from key_rows(root, key, f"{prefix}{name}.")
         yield from key_rows(root, table.get("additionalProperties", False), f"{prefix}NAME.")
 
 
 def keys_page(root: Schema) -> str:
-    text = "# Scenario keys\n\n`config` is that of real programs. "
-    text += "For a Rust protocol, `squall describe PROTOCOL` lists its keys.\n"
-    for name, table in root["properties"].items():
+    *_, config = alternatives(root, root["properties"]["config"])
+    programs = config["properties"].pop("programs")
+    text = ""
+    for name, table in sorted({**root["properties"], "config.programs": programs}.items()):
         text += f"\n## {name}\n\n{escape(table.get('description', ''))}\n"
         if rows := "".join(dict.fromkeys(key_rows(root, table, ""))):
             text += f"\n| key | default | meaning |\n|---|---|---|\n{rows}"
@@ -92,23 +111,22 @@ def main(squall: str, directory: Path) -> None:
     shutil.rmtree(source, ignore_errors=True)
     shutil.copytree(GUIDE, source)
     summary, config = ["# Summary\n"], CONFIG
-
-    def add_page(name: str, text: str) -> None:
-        (source / f"{name}.md").write_text(text)
-        summary.append(f"- [{text.splitlines()[0].removeprefix('# ')}]({name}.md)\n")
-
+    generated = {
+        "commands": commands_page(squall),
+        "keys": keys_page(json.loads(run(squall, "schema", "programs"))),
+        "warnings": f"\n```text\n{run(squall, 'describe', 'warnings')}```\n",
+    }
     for topic, entries in TOPIC.findall((GUIDE / "pages.rs").read_text()):
         summary.append(f"\n# {topic.capitalize()}\n\n")
-        for name, code, old_name in PAGE.findall(entries):
-            text = (GUIDE / f"{name}.md").read_text()
+        for name, code, old_names in PAGE.findall(entries):
+            text = (GUIDE / f"{name}.md").read_text() + generated.get(name, "")
             if code:
                 text += f"\n```rust\n{(GUIDE / code).read_text()}```\n"
-            if old_name:
+            for old_name in old_names.replace("_", "-").split():
                 config += f'"/{old_name}.html" = "{name}.html"\n'
-            add_page(name, text)
-    add_page("commands", commands_page(squall))
-    add_page("keys", keys_page(json.loads(run(squall, "schema", "programs"))))
-    add_page("warnings", f"# Warnings\n\n```text\n{run(squall, 'describe', 'warnings')}```\n")
+            (source / f"{name}.md").write_text(text)
+            summary.append(f"- [{text.splitlines()[0].removeprefix('# ')}]({name}.md)\n")
+    (directory / "book.css").write_text(STYLE)
     (source / "SUMMARY.md").write_text("".join(summary))
     (directory / "book.toml").write_text(config)
 

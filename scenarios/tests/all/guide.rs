@@ -2,7 +2,7 @@
 //! exists, and every example prints the documented output. Set `UPDATE_EXPECT=1` to regenerate the
 //! examples.
 //!
-//! The tutorial, which is the first page of the guide, has a separate test.
+//! The tutorial on Rust protocols has a separate test.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -107,12 +107,12 @@ fn documented_commands_and_options_exist() {
         let page = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         for code in extract_code_snippets(&text) {
             let Some(arguments) = parse_squall_arguments(code) else {
-                // The snippet may be a bare option. `coming-from.md` is exempt because it also
-                // mentions the options of other tools.
+                // The snippet may be a bare option. `containers.md` is exempt because it mentions
+                // the options of Docker.
                 let option = code.split_whitespace().next().unwrap_or_default();
                 let is_option = option.starts_with("--") && !option.ends_with('-');
                 let known = commands.values().any(|help| has_option(help, option));
-                if is_option && !known && page != "coming-from.md" {
+                if is_option && !known && page != "containers.md" {
                     mismatches.push(format!("{page}: no command has {option}"));
                 }
                 continue;
@@ -267,9 +267,9 @@ fn relative_links_name_existing_pages() {
 fn yaml_in_the_guide_equals_the_recipe_files() {
     let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(GUIDE);
     let read = |name: &str| fs::read_to_string(guide.join(name)).expect("cannot read the file");
-    let tutorial = ["../../../tests/go/shop/compose.yaml", "recipes/github-workflow.yml"];
+    let ci = ["recipes/github-workflow.yml", "recipes/kubernetes-job.yml"];
     for (page, recipes) in
-        [("services.md", &tutorial[..]), ("ci.md", &["recipes/kubernetes-job.yml"])]
+        [("ci.md", &ci[..]), ("services.md", &["../../../tests/go/shop/compose.yaml"])]
     {
         let text = read(page);
         let blocks: Vec<&str> =

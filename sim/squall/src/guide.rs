@@ -13,11 +13,12 @@ macro_rules! links {
 /// Declares a module for each page. Only rustdoc reads the pages, so that an edit to one recompiles
 /// neither this crate nor the protocols that depend on it.
 macro_rules! modules {
-    ($links:tt $($name:ident $file:literal $(+ $source:literal)? [$($old:ident)?])*) => {
+    ($links:tt $($name:ident $file:literal $(+ $source:literal)? [$($old:ident)*])*) => {
         $(
             #[cfg_attr(
                 any(doc, doctest),
                 doc = links! $links,
+                doc = include_str!("anchors.txt"),
                 doc = "",
                 doc = include_str!(concat!($file, ".md"))
                 $(, doc = concat!("```ignore\n", include_str!($source), "```\n"))?
@@ -28,16 +29,17 @@ macro_rules! modules {
             $(
                 #[doc(hidden)]
                 pub mod $old {}
-            )?
+            )*
         )*
     };
 }
 
 macro_rules! pages {
     ($($topic:literal {$(
-        $name:ident $file:literal $(+ $source:literal)? $((formerly $old:ident))?: $about:literal
+        $name:ident $file:literal $(+ $source:literal)? $((formerly $($old:ident)+))?:
+            $about:literal
     )*})*) => {
-        modules! { { $($($name $file)*)* } $($($name $file $(+ $source)? [$($old)?])*)* }
+        modules! { { $($($name $file)*)* } $($($name $file $(+ $source)? [$($($old)+)?])*)* }
     };
 }
 

@@ -47,7 +47,7 @@ impl Programs {
         Programs { seeds: Some(seeds), ..self }
     }
 
-    /// Lets a [strategy](crate::guide::strategies) choose the faults of each run, and stops at the
+    /// Lets a [strategy](crate::guide::sweeping) choose the faults of each run, and stops at the
     /// first failure. The number of seeds is the budget of runs.
     ///
     /// ```no_run
@@ -61,7 +61,7 @@ impl Programs {
         Programs { strategy: Some(name.into()), ..self }
     }
 
-    /// Tests [every crash state](crate::guide::crash_states) of the run of each seed. With a
+    /// Tests [every crash state](crate::guide::exhaustive) of the run of each seed. With a
     /// `bound` of 2, the programs crash again during their recovery.
     ///
     /// ```no_run

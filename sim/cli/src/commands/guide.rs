@@ -6,12 +6,13 @@ use crate::output::formatting::{WIDTH, wrap_words};
 
 macro_rules! pages {
     ($($topic:literal {$(
-        $module:ident $file:literal $(+ $source:literal)? $((formerly $old:ident))?: $about:literal
+        $module:ident $file:literal $(+ $source:literal)? $((formerly $($old:ident)+))?:
+            $about:literal
     )*})*) => {
         pub(super) const PAGES: &[super::GuidePage] = &[$($(super::GuidePage {
             topic: $topic,
             name: $file,
-            aliases: &[$(stringify!($old))?],
+            aliases: &[$($(stringify!($old)),+)?],
             about: $about,
             text: concat!(
                 include_str!(concat!($file, ".md"))
@@ -30,7 +31,7 @@ struct GuidePage {
     /// The heading under which the index lists the page.
     topic: &'static str,
     name: &'static str,
-    /// The released names of pages that were merged into this page.
+    /// The module names of released pages that were merged into this page.
     aliases: &'static [&'static str],
     /// A one-line summary.
     about: &'static str,
@@ -40,21 +41,16 @@ struct GuidePage {
 /// The page name that selects all pages.
 const ALL: &str = "all";
 
-/// Prints the named page. Without a name, prints the index, followed by all pages if the output is
-/// not a terminal.
+/// The pages whose sections exist only in the book, where `.ci/book.py` generates them.
+const GENERATED_PAGES: [&str; 3] = ["commands", "keys", "warnings"];
+
+/// Prints `PAGE` or `PAGE#ANCHOR`. Without a name, prints the index, followed by all pages if the
+/// output is not a terminal.
 pub(crate) fn print_guide(name: Option<&str>, console: &mut Console<'_>) -> Result<Exit, CliError> {
     let text = match name {
         None if console.out_is_terminal => render_index(),
         None | Some(ALL) => render_all_pages(),
-        Some(name) => match find_page(name) {
-            Some(page) => render_markdown(page.text),
-            None => {
-                let names: Vec<&str> = PAGES.iter().map(|page| page.name).collect();
-                let names = names.join(", ");
-                let message = format!("the guide has no page `{name}`; its pages are {names}");
-                return Err(CliError::Usage(message));
-            }
-        },
+        Some(target) => render_markdown(find_text(target).map_err(CliError::Usage)?),
     };
     console.print(&text)?;
     Ok(Exit::Fine)
@@ -65,7 +61,34 @@ pub(crate) fn has_page(name: &str) -> bool {
 }
 
 fn find_page(name: &str) -> Option<&'static GuidePage> {
-    PAGES.iter().find(|page| page.name == name || page.aliases.contains(&name))
+    let module = name.replace('-', "_");
+    PAGES.iter().find(|page| page.name == name || page.aliases.contains(&module.as_str()))
+}
+
+/// Returns the Markdown of `PAGE`, or of the second-level section `PAGE#ANCHOR`.
+fn find_text(target: &str) -> Result<&'static str, String> {
+    let (name, anchor) = target.split_once('#').unwrap_or((target, ""));
+    let Some(page) = find_page(name) else {
+        let names: Vec<&str> = PAGES.iter().map(|page| page.name).collect();
+        return Err(format!("the guide has no page `{name}`; its pages are {}", names.join(", ")));
+    };
+    if anchor.is_empty() || GENERATED_PAGES.contains(&name) {
+        return Ok(page.text);
+    }
+    for (start, _) in page.text.match_indices("\n## ") {
+        let rest = &page.text[start + 1..];
+        if rest.lines().next().is_some_and(|heading| anchor_of(heading) == anchor) {
+            return Ok(rest.split_once("\n## ").map_or(rest, |(section, _)| section));
+        }
+    }
+    Err(format!("the page `{name}` has no section `{anchor}`"))
+}
+
+/// Returns the anchor that mdBook, GitHub and rustdoc give a heading.
+fn anchor_of(heading: &str) -> String {
+    let mut anchor = heading.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
+    anchor.retain(|ch| ch.is_alphanumeric() || matches!(ch, '-' | '_'));
+    anchor
 }
 
 /// Renders the list of pages with their summaries.
@@ -114,12 +137,15 @@ fn render_markdown(page: &str) -> String {
                 rows.push(row);
             }
             out.extend(render_table(&rows));
+        } else if line.starts_with("![") {
+            lines.next_if_eq(&"");
         } else if line.is_empty() || line.starts_with(['#', ' ']) {
             out.push(line.to_string());
         } else if !is_link_definition(line) {
             let mut paragraph = line.to_string();
             let is_continuation = |line: &&str| {
-                !line.is_empty() && !line.starts_with(['|', '#', '*']) && !line.starts_with("```")
+                let starts_block = line.starts_with(['|', '#']) || line.starts_with("```");
+                !line.is_empty() && !starts_block && list_marker(line).is_empty()
             };
             while let Some(next) = lines.next_if(is_continuation) {
                 paragraph += &format!(" {}", next.trim_start());
@@ -138,18 +164,22 @@ fn is_link_definition(line: &str) -> bool {
     line.starts_with('[') && line.contains("]: ")
 }
 
+/// Returns the `* ` or `1. ` that starts a list item, or an empty string.
+fn list_marker(line: &str) -> &str {
+    match line.as_bytes() {
+        [b'*', b' ', ..] => &line[..2],
+        [b'1'..=b'9', b'.', b' ', ..] => &line[..3],
+        _ => "",
+    }
+}
+
 /// Wraps a paragraph or a list item.
 fn wrap_paragraph(paragraph: &str) -> Vec<String> {
-    let text = render_inline(paragraph);
-    match text.strip_prefix("* ") {
-        None => wrap_words(&text, WIDTH),
-        Some(item) => {
-            let lines = wrap_words(item, WIDTH - 2).into_iter().enumerate();
-            lines
-                .map(|(index, line)| format!("{} {line}", if index == 0 { "*" } else { " " }))
-                .collect()
-        }
-    }
+    let marker = list_marker(paragraph);
+    let indent = marker.len();
+    let lines = wrap_words(&render_inline(&paragraph[indent..]), WIDTH - indent);
+    let markers = std::iter::once(marker).chain(std::iter::repeat(""));
+    markers.zip(lines).map(|(marker, line)| format!("{marker:indent$}{line}")).collect()
 }
 
 /// The maximum width of every table column except the last.
@@ -233,6 +263,7 @@ fn parse_link(text: &str) -> Option<(String, usize)> {
     let length = 1 + label.len() + 1 + 1 + target.len() + 1;
     let rendered = match open {
         '[' => format!("{label} (`squall help guide {target}`)"),
+        _ if target.starts_with('#') => label.to_string(),
         _ => format!("{label} ({target})"),
     };
     Some((rendered, length))
@@ -251,6 +282,7 @@ mod tests {
                 "a list [1, 2], `[[faults]]` and `[a][b]`",
                 "a list [1, 2], `[[faults]]` and `[a][b]`",
             ),
+            ("see [below](#limits)", "see below"),
             ("**bold** and 2 * 3", "bold and 2 * 3"),
         ] {
             assert_eq!(render_inline(text), want);
@@ -279,21 +311,30 @@ mod tests {
 
     #[test]
     fn merged_pages_keep_their_names() {
-        for (old, new) in
-            [("failures", "debugging"), ("vacuity", "checks"), ("limits", "stability")]
-        {
+        for (old, new) in [
+            ("failures", "debugging"),
+            ("vacuity", "checks"),
+            ("crash-states", "exhaustive"),
+            ("limits", "stability"),
+        ] {
             assert_eq!(find_page(old).map(|page| page.name), Some(new));
         }
     }
 
     #[test]
     fn all_links_resolve_to_guide_pages() {
-        let names: Vec<&str> = PAGES.iter().map(|page| page.name).collect();
+        let anchors = include_str!("../../guide/anchors.txt");
         for GuidePage { name, text: page, .. } in PAGES {
             for part in page.split("][").skip(1) {
                 let Some((target, _)) = part.split_once(']') else { continue };
-                let defined = format!("\n[{target}]: {target}.md\n");
-                assert!(names.contains(&target) && page.contains(&defined), "{name}: {target}");
+                let (file, anchor) = target.split_at(target.find('#').unwrap_or(target.len()));
+                assert!(PAGES.iter().any(|page| page.name == file), "{name}: {target}");
+                assert_eq!(find_text(target).err(), None, "{name}");
+                let line = format!("\n[{target}]: {file}.md{anchor}\n");
+                assert!(page.contains(&line), "{name} lacks {line}");
+                let module = file.replace('-', "_");
+                let line = format!("[{target}]: crate::guide::{module}{anchor}\n");
+                assert!(anchor.is_empty() || anchors.contains(&line), "anchors.txt lacks {line}");
             }
         }
     }

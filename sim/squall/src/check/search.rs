@@ -17,7 +17,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 impl Check {
-    /// Lets a [strategy](crate::guide::strategies) such as `portfolio` choose the faults of each
+    /// Lets a [strategy](crate::guide::sweeping) such as `portfolio` choose the faults of each
     /// run. The seeds must be one range, and their number is the budget of runs.
     ///
     /// ```

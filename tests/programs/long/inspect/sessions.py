@@ -17,7 +17,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[3]
-PAGES = ["debugging.md", "inspecting.md"]
+PAGES = ["inspecting.md"]
 
 BUILDS = [
     "go build -o ledger ledger.go",

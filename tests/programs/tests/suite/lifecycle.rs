@@ -175,7 +175,7 @@ fn refused_syscall_fails_and_causes_warning() {
 }
 
 fn guide_lists_the_refused_syscalls() {
-    let page = include_str!("../../../../sim/squall/guide/linux.md");
+    let page = include_str!("../../../../sim/squall/docs/emulation.md");
     let (_, section) = page.split_once("## Refused syscalls").expect("the section exists");
     let blocks = section.split("```text").skip(1).filter_map(|rest| rest.split("```").next());
     let listed: Vec<Vec<&str>> = blocks.map(|block| block.split_whitespace().collect()).collect();

@@ -75,12 +75,21 @@ fn guide_is_available_offline() {
     assert!(page.out.starts_with("# Choosing checks\n") && page.exit == 0, "{}", page.out);
     let misspelled = run_cli(&Catalogue::new(), "help guide chekcs");
     assert!(
-        misspelled.err.contains("the guide has no page `chekcs`; its pages are first-protocol, ")
+        misspelled.err.contains("the guide has no page `chekcs`; its pages are introduction, ")
     );
     assert_eq!(misspelled.exit, 2);
 }
 
-/// On a terminal, the guide prints a page index whose topics and descriptions match the README.
+#[test]
+fn guide_prints_one_section() {
+    let section = run_cli(&Catalogue::new(), "help guide checks#test-your-checks").out;
+    assert!(section.starts_with("## Test your checks\n"), "{section}");
+    assert!(section.contains("\n2. Make") && !section.contains("\n## "), "{section}");
+    let missing = run_cli(&Catalogue::new(), "help guide checks#none");
+    assert!(missing.exit == 2 && missing.err.contains("no section `none`"), "{}", missing.err);
+}
+
+/// On a terminal, the guide prints a page index whose topics and pages match the README.
 #[test]
 fn guide_prints_page_index_on_terminal() {
     let on_terminal = |arguments: &str| {
@@ -93,8 +102,8 @@ fn guide_prints_page_index_on_terminal() {
     for group in list.split("\n\n").skip(1) {
         let (topic, pages) = group.split_once(":\n").expect("a topic and its pages");
         let link = |line: &str| {
-            let (name, about) = line.trim().split_once(' ').expect("a name and a description");
-            format!("[{name}](sim/squall/guide/{name}.md) ({})", about.trim_start())
+            let (name, _) = line.trim().split_once(' ').expect("a name and a description");
+            format!("[{name}](sim/squall/guide/{name}.md)")
         };
         let links: Vec<String> = pages.lines().map(link).collect();
         table += &format!("| {topic} | {} |\n", links.join(", "));

@@ -244,8 +244,9 @@ fn truncated_or_invalid_trace_is_rejected() {
     assert_eq!(error, want);
 }
 
+/// The README's recording shows the same run. If this snapshot changes, run `.ci/recording`.
 #[test]
-fn readme_picture_shows_current_replay_screen() {
+fn svg_of_replay_screen_matches_snapshot() {
     let run = "raft/bugs/read-local-leader --seed 1";
     let dir = TempDir::new("readme-picture");
     let path = dir.path().join("run.trace");

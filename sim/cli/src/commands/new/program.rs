@@ -43,7 +43,7 @@ pub(super) fn create_program_scenario(
     console.print_line(&format!("{path}: three servers, whose clients GET / on port {port}"))?;
     console.print_line(&run)?;
     let edit = "edit    the environment, your own tests and the faults:";
-    console.print_line(&format!("{edit} `{program} help guide services`"))?;
+    console.print_line(&format!("{edit} `{program} help guide programs`"))?;
     Ok(Exit::Fine)
 }
 
