@@ -740,6 +740,9 @@ pub struct Response {
     /// The files that the node has used, or the regular files whose contents have been packed.
     #[doc(hidden)]
     pub used_files: Vec<UsedFile>,
+    /// The nanoseconds by which random stalls have delayed the last exit during the request.
+    #[doc(hidden)]
+    pub exit_delay: u64,
     /// The last process that has crashed during the request.
     pub crash: Option<Crash>,
     /// Warnings that this node has not reported before.

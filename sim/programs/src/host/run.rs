@@ -53,6 +53,8 @@ pub(crate) struct Run {
     /// The cause of the latest violation of the property `runs`, such as a program's panic message.
     /// Sweeps use the cause to tell apart crashes that have the same reason code.
     pub(crate) failure_cause: RefCell<Option<String>>,
+    /// [`Response::exit_delay`] of the latest response with an exit.
+    pub(crate) exit_delay: Cell<u64>,
     /// Maps the properties `drivers` and `final-checks` to the first command that violated each.
     pub(crate) failed_commands: RefCell<VecMap<&'static str, String>>,
     pub(crate) assertions: Rc<Assertions>,
@@ -152,6 +154,7 @@ impl Run {
             has_disk_faults: has_change_steps || has_disk_faults(&plan.faults),
             containers: RefCell::new(containers),
             failure_cause: RefCell::default(),
+            exit_delay: Cell::default(),
             failed_commands: RefCell::default(),
             assertions: Rc::new(Assertions::new(plan, options.continues_after_assertions)),
             unmet_needs: RefCell::default(),
@@ -283,6 +286,9 @@ impl Run {
             tap.intercept(node, &mut response);
         }
         self.console_tap.iter().for_each(|tap| super::console::record(tap, &response));
+        if !(response.exits.is_empty() && response.processes.is_empty()) {
+            self.exit_delay.set(response.exit_delay);
+        }
         if let Some(crash) = response.crash.take() {
             let site = (crash.signal.clone(), innermost_function(&crash.stack).map(String::from));
             self.crash_sites.borrow_mut().insert(node, site);

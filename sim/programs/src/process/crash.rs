@@ -100,10 +100,10 @@ impl CrashLog {
     /// crashes.
     ///
     /// The message comes from [`CrashLog::crash_line`]. If there is no such line, it is the last
-    /// line printed at the instant of the exit. Older lines are ignored: if a program crashes
-    /// silently, its last output differs from run to run.
-    pub(crate) fn normalized_message(&self, now: u64) -> Option<String> {
-        let last = (self.last_at == now).then_some(self.last_line.as_str());
+    /// line printed at the instant of the exit, which stalls have put off by `delay`. Older lines
+    /// are ignored: if a program crashes silently, its last output differs from run to run.
+    pub(crate) fn normalized_message(&self, now: u64, delay: u64) -> Option<String> {
+        let last = (self.last_at + delay >= now).then_some(self.last_line.as_str());
         self.crash_line(now).or(last).map(normalize).filter(|message| !message.is_empty())
     }
 }
@@ -191,13 +191,13 @@ mod tests {
         let mut log = log("java.io.IOException: handled");
         log.push("served request 7", 5);
         assert_eq!(log.crash_line(5), None);
-        assert_eq!(log.normalized_message(5).as_deref(), Some("served request …"));
-        assert_eq!(log.normalized_message(6), None);
+        assert_eq!(log.normalized_message(5, 0).as_deref(), Some("served request …"));
+        assert_eq!(log.normalized_message(6, 0), None);
     }
 
     #[test]
     fn numbers_addresses_and_names_are_normalized() {
-        let message = |text| log(text).normalized_message(0);
+        let message = |text| log(text).normalized_message(0, 0);
         let one = message("2025/01/01 00:00:18 panic: zk1 at 10.0.0.1:80 has [1 2] at 0xc000a");
         assert_eq!(one.as_deref(), Some("panic: … at … has […] at …"));
         assert_eq!(one, message("2025/01/02 10:00:00 panic: zk3 at 10.0.0.13:8 has [-7] at 0x1"));

@@ -149,8 +149,10 @@ impl Process {
     }
 
     fn exit_output(&self, exit: &Exit, now: u64) -> ExitOutput {
-        let (quote, cause) =
-            (self.log.describe_output(now), self.log.crash.normalized_message(now));
+        let (quote, cause) = (
+            self.log.describe_output(now),
+            self.log.crash.normalized_message(now, self.run.exit_delay.get()),
+        );
         let function = self.run.crash_function(self.id, &exit.status);
         let function = self.log.crash.go_function(now).map(String::from).or(function);
         ExitOutput { quote, cause, function }

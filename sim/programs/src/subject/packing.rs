@@ -25,10 +25,20 @@ thread_local! {
 /// Returns the variables of `inherit` with their values. An archive never gets this process's.
 #[expect(clippy::disallowed_methods, reason = "a plan must not store values that may be secret")]
 pub(crate) fn inherited(program: &Program) -> impl Iterator<Item = (String, String)> {
-    let names = if HIDES_ENVIRONMENT.get() { &[] } else { &program.inherit[..] };
-    names.iter().filter_map(|name| match project::archive() {
-        Some(archive) => archive.variables.iter().find(|it| it.0 == *name).cloned(),
-        None => Some((name.clone(), std::env::var(name).ok()?)),
+    program.inherit.iter().filter_map(|entry| {
+        let (name, placeholder) = match entry.split_once('=') {
+            Some((name, placeholder)) => (name, Some(placeholder)),
+            None => (&**entry, None),
+        };
+        let value = match project::archive() {
+            _ if HIDES_ENVIRONMENT.get() => None,
+            Some(archive) => {
+                archive.variables.iter().find(|it| it.0 == name).map(|it| it.1.clone())
+            }
+            None => std::env::var(name).ok(),
+        };
+        let value = value.filter(|value| placeholder.is_none_or(|it| it.len() == value.len()));
+        Some((name.to_string(), value.or(placeholder.map(String::from))?))
     })
 }
 

@@ -21,6 +21,8 @@ use std::os::unix::fs::FileExt;
 /// With several processors, the background sweeper of Go's runtime waits for other threads in a
 /// loop that neither makes a syscall nor reads a clock. Each iteration calls this function.
 const GO_SWEEPER: &str = "runtime.freeSomeWbufs";
+/// Go's runtime calls this function at the start of each garbage collection.
+const GO_COLLECTOR: &str = "runtime.gcBgMarkStartWorkers";
 const PAGE_SIZE: u64 = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +32,14 @@ enum Purpose {
     /// A yield point that the tracer adds if threads are interleaved. It is not reported, and
     /// every pass is a poll.
     GoSweeper,
+    /// A point that the tracer adds if steps take time, so that allocating does too.
+    GoCollector,
+}
+
+impl Purpose {
+    fn is_built_in(self) -> bool {
+        matches!(self, Purpose::GoSweeper | Purpose::GoCollector)
+    }
 }
 
 /// A yield point or a preemption point of a node.
@@ -53,6 +63,9 @@ impl Point {
         points.extend(boot.preempt_at.iter().map(|it| new(it, Purpose::Preempt)));
         if super::interleaves_threads(boot) {
             points.push(new(&CodePoint::Function(GO_SWEEPER.to_string()), Purpose::GoSweeper));
+        }
+        if boot.preemption.step_time > 0 {
+            points.push(new(&CodePoint::Function(GO_COLLECTOR.to_string()), Purpose::GoCollector));
         }
         points
     }
@@ -134,7 +147,7 @@ impl Node {
 
     fn locate(&self, point: &Point, code: &ProcessCode, host_tid: i32) -> Result<Vec<u64>, Error> {
         let (file, offset) = match &point.code {
-            CodePoint::Function(name) if point.purpose == Purpose::GoSweeper => {
+            CodePoint::Function(name) if point.purpose.is_built_in() => {
                 return Ok(code.find_go_function(name));
             }
             CodePoint::Function(name) => {
@@ -179,7 +192,7 @@ impl Node {
         };
         self.process_mut(pid).breakpoints.push(Breakpoint { address, original, point });
         let Point { code, purpose, is_found, .. } = &mut self.points[point];
-        if !std::mem::replace(is_found, true) && *purpose != Purpose::GoSweeper {
+        if !std::mem::replace(is_found, true) && !purpose.is_built_in() {
             self.response.found_points.push(code.clone());
         }
         Ok(())
@@ -220,6 +233,9 @@ impl Node {
         turn.unhandled_stop = tracee.step_over_breakpoint(address, breakpoints[0].original)?;
         let has = |purpose| breakpoints.iter().any(|it| self.points[it.point].purpose == purpose);
         let (is_yield_point, is_sweeper) = (has(Purpose::Yield), has(Purpose::GoSweeper));
+        if turn.unhandled_stop.is_none() && has(Purpose::GoCollector) {
+            return Ok(Some(self.pace_collection(tid)));
+        }
         if turn.unhandled_stop.is_some() || !(is_yield_point || is_sweeper) {
             return Ok(Some(Flow::Continue));
         }

@@ -189,6 +189,8 @@ impl Node {
             }
             Some(Delay::Stall(nanos)) => {
                 self.log(tid, format_args!("--- stalled for {nanos} ns ---"));
+                let now = self.run_time;
+                self.thread_mut(tid).stalled_since.get_or_insert(now);
                 self.sleep(tid, nanos, Wait::new(Interruption::Never));
             }
         }
@@ -318,7 +320,7 @@ impl Node {
         let is_first = !progress.has_blocked;
         (thread.call, thread.polling, thread.is_overworked) =
             (Some(call), Polling::default(), false);
-        (thread.passes, thread.site_polls) = (Passes::default(), 0);
+        (thread.passes, thread.site_polls, thread.stalled_since) = (Passes::default(), 0, None);
         if call.number != nr::futex {
             thread.short_waits = ShortWaits::default();
         }

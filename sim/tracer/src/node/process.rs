@@ -67,6 +67,8 @@ pub(crate) struct Thread {
     pub(super) passes: Passes,
     /// The thread's passes of polling sites since it last blocked.
     pub(super) site_polls: u64,
+    /// The run's time at the first random stall since the thread last blocked.
+    pub(super) stalled_since: Option<u64>,
     pub(super) draws: DrawCounts,
     /// The address of the preemption point at which the thread is delayed.
     pub(super) delayed_at: Option<u64>,
@@ -109,6 +111,7 @@ impl Thread {
             is_overworked: false,
             passes: Passes::default(),
             site_polls: 0,
+            stalled_since: None,
             draws: DrawCounts::default(),
             delayed_at: None,
             clone_flags: 0,

@@ -97,7 +97,11 @@ impl Node {
         }
         match self.run_thread(tid, &mut turn) {
             Ok(()) => {}
-            Err(Failure::Gone(status)) => self.reap_process(pid, status)?,
+            Err(Failure::Gone(status)) => {
+                let since = self.threads.get(&tid).and_then(|thread| thread.stalled_since);
+                self.response.exit_delay = since.map_or(0, |at| self.run_time.saturating_sub(at));
+                self.reap_process(pid, status)?;
+            }
             Err(Failure::Errno(errno)) => return Err(errno).during("trace a thread"),
             Err(Failure::Fatal(error)) => return Err(error),
         }

@@ -21,6 +21,9 @@ const STEP_TIME_MIN: u64 = 1_000;
 const BUSY_MAX: u64 = 15_000_000_000;
 /// A busy period ends if no thread has to be put to sleep for the time of this many steps.
 const IDLE_STEPS: u64 = 10_000;
+/// The least nanoseconds between two garbage collections of Go. Each takes 4 MB of allocations or
+/// more, for which a real machine needs about this long.
+const COLLECTION_INTERVAL: u64 = 4_000_000;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Steps {
@@ -29,6 +32,8 @@ pub(super) struct Steps {
     /// The monotonic times at which the latest busy period began, and at which it ends.
     busy_since: u64,
     busy_until: u64,
+    /// The monotonic time before which no garbage collection begins.
+    next_collection: u64,
     /// The thread that has exceeded [`BUSY_MAX`].
     runaway: Option<Tid>,
 }
@@ -71,6 +76,20 @@ impl Node {
             self.record_busy(tid, nanos);
         }
         self.charge_cpu_time(self.threads[&tid].pid, nanos);
+        self.sleep(tid, nanos, Wait::new(Interruption::Never));
+        Flow::EndTurn
+    }
+
+    /// Delays a garbage collection that closely follows another, so that time passes in a loop
+    /// that only allocates.
+    pub(super) fn pace_collection(&mut self, tid: Tid) -> Flow {
+        let now = self.clock.monotonic;
+        let nanos = self.steps.next_collection.saturating_sub(now).min(COLLECTION_INTERVAL);
+        self.steps.next_collection = now + nanos + COLLECTION_INTERVAL;
+        if nanos == 0 {
+            return Flow::Continue;
+        }
+        self.record_busy(tid, nanos);
         self.sleep(tid, nanos, Wait::new(Interruption::Never));
         Flow::EndTurn
     }

@@ -19,10 +19,10 @@ use files::Store;
 use harness::Harness;
 use runner::{Failure, Runner, Trial, Unit};
 use scenario::Template;
+use squall_engine::run::Ending;
 use squall_explore::prefix_cache::PrefixCache;
 use squall_explore::repro::{FailureRate, Family, StoredRepro};
 use std::ops::RangeInclusive;
-use std::sync::atomic::Ordering::Relaxed;
 
 const RATE_RUNS_MAX: u64 = 2_000;
 
@@ -51,6 +51,10 @@ pub(crate) struct ExecArgs {
     /// Stall no thread.
     #[arg(long, conflicts_with = "max_stall", help_heading = heading::SEARCH)]
     no_stalls: bool,
+    /// Let a spinning thread yield at a function, at the point that a hang suggests, or at `{sync}`,
+    /// which is every synchronisation site.
+    #[arg(long, value_name = "POINT", help_heading = heading::SEARCH)]
+    yield_at: Vec<String>,
     /// Delay each packet between the command's own sockets by this long.
     #[arg(long, value_name = "TIME", help_heading = heading::SEARCH)]
     loopback_latency: Option<String>,
@@ -66,7 +70,7 @@ pub(crate) struct ExecArgs {
     /// Fail a run that has not ended after this much simulated time.
     #[arg(long, value_name = "TIME", default_value = "10m", help_heading = heading::EXECUTION)]
     timeout: String,
-    /// Treat a run as spinning if it computes for this long without blocking.
+    /// End a run without a verdict if it computes for this long without blocking.
     #[arg(long, value_name = "TIME", default_value = "20s", help_heading = heading::EXECUTION)]
     handler_timeout: String,
     #[command(flatten)]
@@ -107,9 +111,9 @@ pub(crate) fn exec(
     options.outputs.iter().try_for_each(|path| store.add_output(path, &directory))?;
 
     let _scope = PrefixCache::default().enter();
-    let (mut runner, keep) = (Runner::new(&template, timeout), store.keep_directory());
+    let (mut runner, keep) = (Runner::new(subject, timeout), store.keep_directory());
     let name = program.file_name().unwrap_or_default().to_string_lossy();
-    let whole = Unit::new(&template, &name, command.clone())?;
+    let whole = Unit::new(&template, &name, &command)?;
     let first = runner.run(&whole, *seeds.start(), keep.as_deref())?;
     whole.count(&first);
     let has_more_runs = seeds.start() < seeds.end() || first.exit_code != 0;
@@ -152,15 +156,18 @@ fn list_tests<'a>(
     harness: Harness,
     command: &[String],
     template: &Template<'a>,
-    runner: &mut Runner<'_, 'a>,
+    runner: &mut Runner<'a>,
 ) -> Result<Vec<Unit<'a>>, CliError> {
     let Some(list) = harness.list_command(command) else { return Ok(Vec::new()) };
-    let listing = runner.run(&Unit::new(template, "list", list)?, 0, None)?;
+    let listing = runner.run(&Unit::new(template, "list", &list)?, 0, None)?;
+    if !listing.has_verdict() {
+        return Err(CliError::Hang(format!("cannot list the tests: {}", listing.message())));
+    }
     if listing.exit_code != 0 {
         return Ok(Vec::new());
     }
     let names = harness.parse_list(&listing.stdout());
-    names.iter().map(|name| Unit::new(template, name, harness.select(command, name))).collect()
+    names.iter().map(|name| Unit::new(template, name, &harness.select(command, name))).collect()
 }
 
 /// Returns each failure with the number of runs of its unit. A failure of the whole command is
@@ -168,10 +175,9 @@ fn list_tests<'a>(
 fn list_failures<'a>(whole: &Unit<'a>, tests: &[Unit<'a>]) -> Vec<(Failure, u64)> {
     let mut all: Vec<(Failure, u64)> = Vec::new();
     for unit in tests.iter().chain([whole]) {
-        let mut own = unit.failures.lock().expect("no job has panicked").clone();
+        let mut own = unit.failures();
         own.retain(|failure| all.iter().all(|(other, _)| other.name != failure.name));
-        squall_engine::sorted::sort_small_by_key(&mut own, |failure| failure.name.clone());
-        all.extend(own.into_iter().map(|failure| (failure, unit.runs.load(Relaxed))));
+        all.extend(own.into_iter().map(|failure| (failure, unit.runs())));
     }
     all
 }
@@ -184,6 +190,9 @@ fn print_output(trial: &Trial, console: &mut Console<'_>) -> Result<(), CliError
     for warning in &trial.outcome.oversights {
         if ["refused-syscall", "not-repeatable"].contains(&&*warning.reason) {
             console.eprint_line(&format!("squall: warning: {}", warning.sentence));
+        } else if warning.reason == "future-certificate" {
+            console.eprint_line(&format!("squall: warning: {}", warning.sentence));
+            console.eprint_line("  with `exec`, pass --set clocks.start=DATE");
         }
     }
     Ok(())
@@ -191,14 +200,14 @@ fn print_output(trial: &Trial, console: &mut Console<'_>) -> Result<(), CliError
 
 /// Saves the repro of a failure, and prints its rate and the command that replays it.
 fn report_failure(
-    Failure { name, count, first }: &Failure,
+    Failure { name, seeds, first }: &Failure,
     runs: u64,
-    runner: &mut Runner<'_, '_>,
+    runner: &mut Runner<'_>,
     store: &Store,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     // A rate is of at most `RATE_RUNS_MAX` runs. Scaling the counts down only lowers its bound.
-    let scale = runs.div_ceil(RATE_RUNS_MAX);
+    let (count, scale) = (seeds.len() as u64, runs.div_ceil(RATE_RUNS_MAX));
     let rate =
         FailureRate::new(Family::Reseeded, (count / scale) as u32, runs.div_ceil(scale) as u32);
     let (seed, runs) = (first.plan.seed, format_count(runs, "run"));
@@ -223,12 +232,14 @@ fn report_failure(
     console.eprint_line(&format!("  replay: {program} run {path}"));
     if first.has_verdict() {
         console.eprint_line(&format!("  why:    {program} explain {path}"));
+    } else if matches!(first.outcome.ending, Ending::Undecided(_)) {
+        console.eprint_line("  next:   pass --yield-at POINT, or a longer --handler-timeout");
     }
     Ok(())
 }
 
 fn print_totals(units: &[Unit<'_>], failures: usize, console: &mut Console<'_>) {
-    let runs = format_count(units.iter().map(|unit| unit.runs.load(Relaxed)).sum(), "run");
+    let runs = format_count(units.iter().map(Unit::runs).sum(), "run");
     let subject = match units {
         [unit] => unit.name.clone(),
         _ => format_count(units.len() as u64, "test"),

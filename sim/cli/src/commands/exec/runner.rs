@@ -5,7 +5,8 @@ use super::scenario::Template;
 use crate::host::exit::{CliError, Exit};
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
-use squall_engine::subject::{OutputPaths, Planner};
+use squall_engine::sorted::sort_small_by_key;
+use squall_engine::subject::{OutputPaths, Planner, Subject};
 use squall_explore::console_tap::{Chunk, ConsoleTap, run_jobs};
 use squall_explore::prefix_cache::PrefixCache;
 use squall_explore::repro::{Origin, Repro};
@@ -13,29 +14,28 @@ use squall_explore::symptom::UNDECIDED_SIGNATURE;
 use squall_explore::watchdog::Watchdog;
 use squall_explore::{Executor, FinishedRun};
 use std::ops::RangeInclusive;
+use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 /// A command that runs with each seed: one test, or the user's whole command.
 pub(super) struct Unit<'a> {
     pub(super) name: String,
-    command: Vec<String>,
     scenario: (Planner<'a>, Origin),
-    /// The scenario that replaces `scenario` once a run has spun without a syscall.
-    yielding: OnceLock<(Planner<'a>, Origin)>,
-    /// Whether a run has reached a limit. Such runs are slow, so no further seed is tried.
-    is_abandoned: AtomicBool,
-    pub(super) runs: AtomicU64,
-    pub(super) failures: Mutex<Vec<Failure>>,
+    /// The lowest seed without a verdict. Such runs are slow, so no higher seed is tried, and those
+    /// that other jobs have already begun do not count.
+    last_seed: AtomicU64,
+    first_seed: AtomicU64,
+    runs: AtomicU64,
+    failures: Mutex<Vec<Failure>>,
 }
 
 /// The failing runs of one test or subtest.
 #[derive(Clone)]
 pub(super) struct Failure {
     pub(super) name: String,
-    pub(super) count: u64,
+    pub(super) seeds: Vec<u64>,
     /// The run with the lowest seed.
     pub(super) first: Trial,
 }
@@ -74,25 +74,47 @@ impl<'a> Unit<'a> {
     pub(super) fn new(
         template: &Template<'a>,
         name: &str,
-        command: Vec<String>,
+        command: &[String],
     ) -> Result<Self, CliError> {
         Ok(Unit {
             name: name.to_string(),
-            scenario: template.instantiate(name, &command, false)?,
-            command,
-            yielding: OnceLock::new(),
-            is_abandoned: AtomicBool::new(false),
+            scenario: template.instantiate(name, command)?,
+            last_seed: AtomicU64::new(u64::MAX),
+            first_seed: AtomicU64::new(u64::MAX),
             runs: AtomicU64::new(0),
             failures: Mutex::default(),
         })
     }
 
+    pub(super) fn runs(&self) -> u64 {
+        let span = self.last_seed.load(Relaxed) - self.first_seed.load(Relaxed);
+        self.runs.load(Relaxed).min(span.saturating_add(1))
+    }
+
+    pub(super) fn failures(&self) -> Vec<Failure> {
+        let mut failures = self.failures.lock().expect("no job has panicked").clone();
+        failures.retain_mut(|failure| {
+            failure.seeds.retain(|seed| self.wants(*seed));
+            !failure.seeds.is_empty()
+        });
+        sort_small_by_key(&mut failures, |it| (it.name.clone(), it.first.plan.seed));
+        failures
+    }
+
+    fn wants(&self, seed: u64) -> bool {
+        seed <= self.last_seed.load(Relaxed)
+    }
+
     pub(super) fn count(&self, trial: &Trial) {
+        let seed = trial.plan.seed;
+        self.first_seed.fetch_min(seed, Relaxed);
         self.runs.fetch_add(1, Relaxed);
         if trial.exit_code == 0 {
             return;
         }
-        self.is_abandoned.fetch_or(!trial.has_verdict(), Relaxed);
+        if !trial.has_verdict() {
+            self.last_seed.fetch_min(seed, Relaxed);
+        }
         let stdout = trial.stdout();
         let mut names = failed_go_tests(&stdout);
         if names.is_empty() {
@@ -104,11 +126,12 @@ impl<'a> Unit<'a> {
                 it.name == name && it.first.has_verdict() == trial.has_verdict()
             };
             let Some(failure) = failures.iter_mut().find(is_same) else {
-                failures.push(Failure { name: name.to_string(), count: 1, first: trial.clone() });
+                let (name, first) = (name.to_string(), trial.clone());
+                failures.push(Failure { name, seeds: vec![seed], first });
                 continue;
             };
-            failure.count += 1;
-            if trial.plan.seed < failure.first.plan.seed {
+            failure.seeds.push(seed);
+            if seed < failure.first.plan.seed {
                 failure.first = trial.clone();
             }
         }
@@ -116,19 +139,19 @@ impl<'a> Unit<'a> {
 }
 
 /// Runs plans on one thread. A hang ends only its run.
-pub(super) struct Runner<'t, 'a> {
-    template: &'t Template<'a>,
+pub(super) struct Runner<'a> {
+    subject: &'a dyn Subject,
     timeout: Duration,
     tap: ConsoleTap,
     executor: Executor<'a>,
 }
 
-impl<'t, 'a> Runner<'t, 'a> {
-    pub(super) fn new(template: &'t Template<'a>, timeout: Duration) -> Self {
+impl<'a> Runner<'a> {
+    pub(super) fn new(subject: &'a dyn Subject, timeout: Duration) -> Self {
         let tap = ConsoleTap::default();
         let watched = tap.clone();
         let watchdog = Watchdog::for_worker(timeout, move |hang| watched.abort(hang.to_string()));
-        Runner { template, timeout, tap, executor: Executor::untimed(template.subject, watchdog) }
+        Runner { subject, timeout, tap, executor: Executor::untimed(subject, watchdog) }
     }
 
     /// Runs a unit, and copies the node's files to the directory `keep`.
@@ -138,19 +161,13 @@ impl<'t, 'a> Runner<'t, 'a> {
         seed: u64,
         keep: Option<&str>,
     ) -> Result<Trial, CliError> {
-        let yielding = unit.yielding.get();
-        let (planner, origin) = yielding.unwrap_or(&unit.scenario);
+        let (planner, origin) = &unit.scenario;
         let (plan, mut paths) = (planner.plan(seed)?, OutputPaths::default());
         paths.keep = keep.map(String::from);
         self.executor.save_next_run(paths);
         let (result, tapped) =
             self.tap.record(|| self.executor.run_without_history(plan.clone(), None));
         let run = match tapped.hang {
-            Some(_) if yielding.is_none() => {
-                let scenario = self.template.instantiate(&unit.name, &unit.command, true)?;
-                unit.yielding.get_or_init(|| scenario);
-                return self.run(unit, seed, keep);
-            }
             Some(diagnosis) => FinishedRun::from_ending(plan, Ending::Undecided(diagnosis)),
             None => result?,
         };
@@ -171,16 +188,15 @@ impl<'t, 'a> Runner<'t, 'a> {
     ) -> Result<(), CliError> {
         let tasks = Mutex::new(seeds.flat_map(|seed| units.iter().map(move |unit| (unit, seed))));
         let next = || tasks.lock().ok()?.next();
-        let (template, timeout, error) = (self.template, self.timeout, OnceLock::new());
-        let is_active = |unit: &Unit<'_>| !unit.is_abandoned.load(Relaxed);
+        let (subject, timeout, error) = (self.subject, self.timeout, OnceLock::new());
         run_jobs(jobs, &|| {
-            let mut runner = Runner::new(template, timeout);
+            let mut runner = Runner::new(subject, timeout);
             while error.get().is_none()
                 && !stop()
-                && units.iter().any(is_active)
                 && let Some((unit, seed)) = next()
+                && units.iter().any(|unit| unit.wants(seed))
             {
-                if is_active(unit) {
+                if unit.wants(seed) {
                     match runner.run(unit, seed, None) {
                         Ok(trial) => unit.count(&trial),
                         Err(failure) => _ = error.set(failure),

@@ -1,7 +1,7 @@
 //! Generates the scenario that runs a command as the driver of one node.
 
 use super::ExecArgs;
-use crate::host::console::{Console, tomorrow};
+use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::ops::inputs::parse_duration;
 use crate::output::toml::{quote, quote_all};
@@ -17,11 +17,12 @@ const DROPPED_VARIABLES: [&str; 6] = ["_", "OLDPWD", "SHLVL", "TMPDIR", "GOTMPDI
 /// The variables that `go test` and cargo set. A replay from a shell needs their values.
 const STORED_VARIABLES: [&str; 4] = ["PATH", "LD_LIBRARY_PATH", "CARGO", "OUT_DIR"];
 const STORED_PREFIXES: [&str; 3] = ["CARGO_MANIFEST_", "CARGO_PKG_", "CARGO_BIN_EXE_"];
-const YIELD_AT_ALL_SITES: &str = r#"config.programs.node.limits.yield_at=["{sync}"]"#;
+/// The date of every run. It is later than the default, so that recent certificates are valid.
+const START_DATE: &str = "2027-01-01";
 
 /// A scenario without the driver's name and command.
 pub(super) struct Template<'a> {
-    pub(super) subject: &'a dyn Subject,
+    subject: &'a dyn Subject,
     text: String,
     sets: Vec<String>,
 }
@@ -43,7 +44,7 @@ impl<'a> Template<'a> {
             "format = 1".to_string(),
             r#"scenario = { protocol = "programs", duration = "1ms", calm = "0s" }"#.to_string(),
             "cluster = { nodes = 1, clients = 0 }".to_string(),
-            format!("clocks.start = \"{}\"", tomorrow()),
+            format!("clocks.start = \"{START_DATE}\""),
             // Only the exit code counts, so that a report of a race does not cut the output short.
             r#"checks.always = ["drivers"]"#.to_string(),
             "\n[config.programs.node]".to_string(),
@@ -57,6 +58,9 @@ impl<'a> Template<'a> {
             let longest = duration("--max-stall", &options.max_stall)?;
             lines.push(format!("limits.stall_sync = {longest}"));
         }
+        if !options.yield_at.is_empty() {
+            lines.push(format!("limits.yield_at = {}", quote_all(&options.yield_at)));
+        }
         if let Some(latency) = &options.loopback_latency {
             lines.push(format!("loopback_latency = {}", duration("--loopback-latency", latency)?));
         }
@@ -65,19 +69,16 @@ impl<'a> Template<'a> {
         Ok(Template { subject, text: lines.join("\n"), sets: options.sets.clone() })
     }
 
-    /// Returns the planner for a command, and the origin of its repros without a seed. With
-    /// `yields`, time passes at all synchronisation sites.
+    /// Returns the planner for a command, and the origin of its repros without a seed.
     pub(super) fn instantiate(
         &self,
         name: &str,
         command: &[String],
-        yields: bool,
     ) -> Result<(Planner<'a>, Origin), CliError> {
         let words: Vec<String> = command.iter().map(|word| escape(word)).collect();
         let text =
             format!("{}\nname = {}\ncommand = {}\n", self.text, quote(name), quote_all(&words));
-        let mut sets = self.sets.clone();
-        sets.extend(yields.then(|| YIELD_AT_ALL_SITES.to_string()));
+        let sets = self.sets.clone();
         let mut document = Document::parse(NAME, &text)?;
         sets.iter().try_for_each(|set| document.set(set))?;
         let origin = Origin { scenario: NAME.to_string(), seed: String::new(), sets, text };
@@ -112,7 +113,11 @@ fn format_environment(
         };
     }
     names.retain(|name| !stored.contains_key(name) && !DROPPED_VARIABLES.contains(&&**name));
-    let mut lines = vec![format!("inherit = {}", quote_all(&names))];
+    // The lengths of unused values move a program's stack and heap, and so its garbage collections.
+    let with_placeholder =
+        |name: &String| Some(format!("{name}={}", "x".repeat((console.environment)(name)?.len())));
+    let inherited: Vec<String> = names.iter().filter_map(with_placeholder).collect();
+    let mut lines = vec![format!("inherit = {}", quote_all(&inherited))];
     for (name, value) in &stored {
         lines.push(format!("environment.{} = {}", quote(name), quote(&escape(value))));
     }
