@@ -27,7 +27,7 @@ pub(crate) struct Program {
     #[schemars(with = "BTreeMap<String, environment::EnvironmentValue>")]
     pub(crate) environment: BTreeMap<String, String>,
     /// The variables that commands get from squall's own environment. Plans store no values.
-    /// `NAME=PLACEHOLDER` gives the placeholder, unless the variable has a value of that length.
+    /// With `NAME=PADDING`, an unset variable is replaced by an unused one of that size.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) inherit: Vec<String>,
     /// The time that a packet takes from the node to itself. Default: 0s.

@@ -193,6 +193,7 @@ mod tests {
         assert_eq!(log.crash_line(5), None);
         assert_eq!(log.normalized_message(5, 0).as_deref(), Some("served request …"));
         assert_eq!(log.normalized_message(6, 0), None);
+        assert_eq!(log.normalized_message(6, 1), log.normalized_message(5, 0));
     }
 
     #[test]

@@ -26,8 +26,8 @@ thread_local! {
 #[expect(clippy::disallowed_methods, reason = "a plan must not store values that may be secret")]
 pub(crate) fn inherited(program: &Program) -> impl Iterator<Item = (String, String)> {
     program.inherit.iter().filter_map(|entry| {
-        let (name, placeholder) = match entry.split_once('=') {
-            Some((name, placeholder)) => (name, Some(placeholder)),
+        let (name, padding) = match entry.split_once('=') {
+            Some((name, padding)) => (name, Some(padding)),
             None => (&**entry, None),
         };
         let value = match project::archive() {
@@ -37,8 +37,11 @@ pub(crate) fn inherited(program: &Program) -> impl Iterator<Item = (String, Stri
             }
             None => std::env::var(name).ok(),
         };
-        let value = value.filter(|value| placeholder.is_none_or(|it| it.len() == value.len()));
-        Some((name.to_string(), value.or(placeholder.map(String::from))?))
+        match value {
+            Some(value) => Some((name.to_string(), value)),
+            // Under the variable's own name, a program would take the padding for a setting.
+            None => Some((format!("_{}", name.get(1..)?), padding?.to_string())),
+        }
     })
 }
 

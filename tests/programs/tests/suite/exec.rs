@@ -15,6 +15,7 @@ tests![
     extra_syscall_does_not_move_later_stalls,
     rust_tests_continue_after_a_crash_and_a_hang,
     repro_can_be_packed_and_its_fix_verified,
+    replay_has_the_same_date_and_size_of_environment,
     bad_options_are_one_error,
 ];
 
@@ -82,6 +83,8 @@ fn race_at_an_atomic_is_found_replayed_and_explained() {
     assert_eq!(project.squall(1, &["run", found.repro()]).assert_has("overbooked").err, "");
     let explained = project.squall(0, &["explain", "--no-shrink", found.repro()]);
     explained.assert_has("      work (").assert_has("the shortest stall that still fails");
+    project.squall(0, &["shrink", found.repro(), "--out=../small.json"]);
+    project.squall(1, &["run", "../small.json"]).assert_has("overbooked");
 }
 
 fn deadlock_shows_the_blocked_threads() {
@@ -94,8 +97,7 @@ fn deadlock_shows_the_blocked_threads() {
 fn spinning_threads_let_time_pass_up_to_a_limit() {
     let project = Project::new("spin");
     assert_eq!(project.squall(0, &["exec", &PROGRAM, "spin"]).out, "done\n");
-    let all_sites = format!("{LIMITS}.yield_at=['{{sync}}']");
-    project.squall(0, &["exec", "--no-stalls", &all_sites, &PROGRAM, "hammer"]);
+    project.squall(0, &["exec", "--no-stalls", "--yield-at={sync}", &PROGRAM, "hammer"]);
     let endless =
         project.squall(4, &["exec", &format!("{LIMITS}.step_time=1ms"), &PROGRAM, "forever"]);
     endless.assert_has("without blocking, in work (");
@@ -144,6 +146,16 @@ fn repro_can_be_packed_and_its_fix_verified() {
     fs::write(project.0.join("fixed"), "").unwrap();
     project.squall(0, &["verify", found.repro()]);
     project.squall(1, &["run", archive]);
+}
+
+fn replay_has_the_same_date_and_size_of_environment() {
+    let project = Project::new("padding");
+    let script = "echo $(date +%F) $(env | wc -c) ${TOKEN-unset}; false";
+    let found = project.squall(1, &["exec", "sh", "-c", script]);
+    found.assert_has("2027-01-01 ");
+    let replay = Command::new(TRIAL).env_remove("TOKEN").args(["run", found.repro()]).output();
+    let replay = String::from_utf8(replay.unwrap().stdout).unwrap();
+    assert!(replay.contains(&found.out.replace("hunter2\n", "unset")), "{found:?} {replay}");
 }
 
 fn bad_options_are_one_error() {

@@ -114,9 +114,9 @@ fn format_environment(
     }
     names.retain(|name| !stored.contains_key(name) && !DROPPED_VARIABLES.contains(&&**name));
     // The lengths of unused values move a program's stack and heap, and so its garbage collections.
-    let with_placeholder =
+    let with_padding =
         |name: &String| Some(format!("{name}={}", "x".repeat((console.environment)(name)?.len())));
-    let inherited: Vec<String> = names.iter().filter_map(with_placeholder).collect();
+    let inherited: Vec<String> = names.iter().filter_map(with_padding).collect();
     let mut lines = vec![format!("inherit = {}", quote_all(&inherited))];
     for (name, value) in &stored {
         lines.push(format!("environment.{} = {}", quote(name), quote(&escape(value))));
