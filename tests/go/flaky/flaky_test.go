@@ -36,7 +36,7 @@ func TestFailureReplaysAfterTheBuildDirectoryIsGone(t *testing.T) {
 func TestEachTestRunsDespiteAPanicAndAHang(t *testing.T) {
 	expect(t, goTest(t, "--no-stalls", "-json"), 1, `"Action":"fail".*"Test":"TestPanics/inner"`,
 		"TestPanics/inner failed in 1 of 1", `goroutine \d+ waits in .*TestHangs at seats_test.go:30`,
-		"4 runs of 4 tests, 2 failures")
+		"5 runs of 5 tests, 2 failures")
 }
 
 func TestSubtestPatternAndCoverageProfileAreKept(t *testing.T) {

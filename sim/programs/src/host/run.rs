@@ -141,10 +141,8 @@ impl Run {
         let (tracer, handle) = start_tracer(&settings)?;
         let writes_files =
             settings.keep.is_some() || settings.syscall_log.is_some() || settings.cores.is_some();
-        let cleanup = writes_files.then(|| {
-            let handle = handle.clone();
-            cleanup::defer(move || handle.terminate())
-        });
+        let to_terminate = handle.clone();
+        let cleanup = writes_files.then(|| cleanup::defer(move || to_terminate.terminate()));
         let last_lines = Mutex::new(vec![String::new(); roster.node_count() as usize]);
         Ok(Run {
             addresses: RefCell::new(Addresses::new(config, &roster)),

@@ -14,15 +14,19 @@ use crate::arch::{BREAKPOINT, CodeUnit};
 use crate::ipc::Boot;
 use crate::ptrace::Failure;
 use crate::random::Random;
-use crate::stack::{ProcessCode, SyncSite};
+use crate::stack::{Mapping, ProcessCode, SyncSite};
 use std::ops::Range;
 
 const STREAM: u64 = u64::from_be_bytes(*b"syncsite");
-/// A boot draws one of these percentages of sites, each with a divisor of the longest stall. Many
-/// long stalls would add up to a program's timeouts.
-const INTENSITIES: [(u64, u64); 4] = [(3, 1), (10, 1), (30, 2), (100, 4)];
+/// A boot with overlapping stalls draws one of these percentages of sites, each with a divisor of
+/// the longest stall. Many long stalls would add up to a program's timeouts.
+const INTENSITIES: [(u64, u64); 3] = [(10, 1), (30, 2), (100, 4)];
 /// The numbers of passes in one round at which an armed site can stall.
 const WINDOWS: [u64; 5] = [1, 2, 4, 8, 16];
+const EXCLUSIVE_INTENSITY: (u64, u64) = (100, 8);
+const EXCLUSIVE_WINDOW: u64 = 32;
+/// An exclusive stall begins at one in this many passes, unless a thread is already stalled.
+const PASSES_PER_EXCLUSIVE_STALL: u64 = 6;
 /// The length of a round, as a multiple of the longest stall.
 const ROUND_STALLS: u64 = 100;
 
@@ -32,7 +36,7 @@ struct ArmedSite {
     site: SyncSite,
     /// The code that the breakpoint has replaced.
     original: CodeUnit,
-    /// One of [`WINDOWS`], or 0 for a site that only polls.
+    /// The passes of a round that can stall, or 0 for a site that only polls.
     window: u64,
     /// The passes of the window that are left in this round.
     left: u64,
@@ -47,6 +51,8 @@ pub(super) struct ArmedSites {
     all: Vec<ArmedSite>,
     /// The monotonic time at which the next round begins, once a site has used up its window.
     next_round: Option<u64>,
+    /// The monotonic time at which the latest exclusive stall ends.
+    stalled_until: u64,
 }
 
 /// Returns true if the sites of all programs and libraries are needed, and not only those of Go.
@@ -54,11 +60,37 @@ pub(super) fn searches_all_files(boot: &Boot) -> bool {
     boot.preemption.sync_stall > 0 || boot.preemption.yields_at_all_sites
 }
 
-/// Returns the percentage of sites at which threads stall, and the longest stall of this boot.
-fn draw_intensity(boot: &Boot) -> (u64, u64) {
-    let (density, divisor) = Random::keyed(&[boot.seed, STREAM]).choose(&INTENSITIES);
-    let longest = boot.preemption.sync_stall;
-    (if longest > 0 { density } else { 0 }, longest / divisor)
+/// How threads stall during one boot.
+struct Policy {
+    /// The percentage of sites at which threads stall.
+    density: u64,
+    longest: u64,
+    /// Whether only one thread of a process stalls at a time. The others then run at full speed,
+    /// so a short stall lets them finish a long exchange, and stalls can be frequent.
+    is_exclusive: bool,
+}
+
+impl Policy {
+    fn of(boot: &Boot) -> Policy {
+        let mut random = Random::keyed(&[boot.seed, STREAM]);
+        let (overlapping, is_exclusive) = (random.choose(&INTENSITIES), random.below(2) == 0);
+        let (density, divisor) = if is_exclusive { EXCLUSIVE_INTENSITY } else { overlapping };
+        let longest = boot.preemption.sync_stall;
+        let density = if longest > 0 { density } else { 0 };
+        Policy { density, longest: longest.div_ceil(divisor), is_exclusive }
+    }
+
+    fn draw_window(&self, mapping: &Mapping, random: &mut Random) -> u64 {
+        if random.below(100) >= self.density {
+            0
+        } else if self.is_exclusive {
+            // `pthread_create` has so many sites that a short thread would nearly always run within
+            // its creator's stall. The calls into glibc remain sites.
+            if mapping.path.ends_with("/libc.so.6") { 0 } else { EXCLUSIVE_WINDOW }
+        } else {
+            random.choose(&WINDOWS)
+        }
+    }
 }
 
 impl Node {
@@ -72,11 +104,11 @@ impl Node {
         let all = &mut process.sync_sites.all;
         all.retain(|armed| !range.contains(&armed.address));
         let code = ProcessCode::read(thread.tracee.host_tid).private_within(range);
-        let (density, _) = draw_intensity(boot);
+        let policy = Policy::of(boot);
         for mapping in code.mappings() {
             for mut site in code.sync_sites(mapping, !searches_all_files(boot)) {
                 let mut random = Random::keyed(&[boot.seed, STREAM, site.offset]);
-                let window = if random.below(100) < density { random.choose(&WINDOWS) } else { 0 };
+                let window = policy.draw_window(mapping, &mut random);
                 site.is_poll |= boot.preemption.yields_at_all_sites;
                 if (window > 0 || site.is_poll)
                     && let Some(address) = mapping.address_of(site.offset)
@@ -96,7 +128,7 @@ impl Node {
     pub(super) fn begin_due_round(&mut self, tid: Tid) -> Result<(), Failure> {
         let (thread, now) = (&self.threads[&tid], self.clock.monotonic);
         let process = self.processes.get_mut(&thread.pid).expect("a live thread has a process");
-        let ArmedSites { all, next_round } = &mut process.sync_sites;
+        let ArmedSites { all, next_round, .. } = &mut process.sync_sites;
         if next_round.take_if(|start| *start <= now).is_none() {
             return Ok(());
         }
@@ -146,22 +178,31 @@ impl Node {
         Ok(flow)
     }
 
-    /// Counts a pass, and stalls at one or two of those in a window on average. Goroutines move
-    /// between threads, so the draw does not depend on the thread.
+    /// Counts a pass, and draws its stall. A window has one or two overlapping stalls on average.
+    /// Goroutines move between threads, so the draw does not depend on the thread.
     fn stall_in_window(&mut self, tid: Tid, index: usize) -> Flow {
         let round = self.boot.preemption.sync_stall.saturating_mul(ROUND_STALLS);
-        let round_end = self.clock.monotonic.saturating_add(round);
+        let (now, seed, is_alone) = (self.clock.monotonic, self.boot.seed, self.threads.len() == 1);
+        let Policy { longest, is_exclusive, .. } = Policy::of(&self.boot);
         let sites = &mut self.process_mut(self.threads[&tid].pid).sync_sites;
         let armed = &mut sites.all[index];
         (armed.left, armed.passes) = (armed.left - 1, armed.passes + 1);
         let ArmedSite { site, window, left, passes, .. } = *armed;
         if left == 0 {
-            sites.next_round.get_or_insert(round_end);
+            sites.next_round.get_or_insert(now.saturating_add(round));
         }
-        let mut random = Random::keyed(&[self.boot.seed, STREAM, site.offset, passes]);
-        let (_, longest) = draw_intensity(&self.boot);
-        let stalls = random.below(window + 1) < 2 && self.threads.len() > 1;
-        let drawn = stalls.then(|| Delay::draw_stall(longest, &mut random));
+        let mut random = Random::keyed(&[seed, STREAM, site.offset, passes]);
+        let drawn = if is_alone || now < sites.stalled_until {
+            None
+        } else if !is_exclusive {
+            (random.below(window + 1) < 2).then(|| Delay::draw_stall(longest, &mut random))
+        } else if random.below(PASSES_PER_EXCLUSIVE_STALL) == 0 {
+            let nanos = longest - random.below(longest - longest / 4);
+            sites.stalled_until = now.saturating_add(nanos);
+            Some(Delay::Stall(nanos))
+        } else {
+            None
+        };
         self.apply_delay(tid, Site::Sync(site.offset), drawn)
     }
 }

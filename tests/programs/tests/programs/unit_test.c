@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 static pthread_mutex_t locks[2] = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_MUTEX_INITIALIZER};
-static atomic_int seats = 1, is_done;
+static atomic_int seats = 1, is_done, steps;
 static const char *mode;
 
 static int is(const char *name) { return !strcmp(mode, name); }
@@ -21,6 +21,8 @@ static long now(void) {
 
 static void *work(void *argument) {
     long id = (long)argument;
+    // Both threads begin at the next second, however many sites the host's C library has.
+    usleep(1000000 - now() / 1000 % 1000000 + id * 100);
     if (is("race")) {
         if (seats > 0) seats--;
     } else if (is("deadlock") || is("ordered")) {
@@ -30,6 +32,14 @@ static void *work(void *argument) {
         if (seats > 0) seats--;
         pthread_mutex_unlock(&locks[0]);
         pthread_mutex_unlock(&locks[1]);
+    } else if (is("overtake")) {
+        // Fails if the second thread passes 625 sites within one stall of the first.
+#define FIVE(step) (step, step, step, step, step)
+        if (id == 1) FIVE(FIVE(FIVE(FIVE(steps++))));
+        for (int i = 0; id == 0 && i < 30; i++) {
+            int before = steps;
+            if (steps++ == before + 625) seats = -1;
+        }
     } else if (id == 1) {
         usleep(1000);
         is_done = !is("forever");

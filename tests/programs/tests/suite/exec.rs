@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 tests![
     command_sees_its_directory_and_environment_but_writes_only_outputs,
     race_at_an_atomic_is_found_replayed_and_explained,
+    one_stall_can_outlast_many_sites_of_another_thread,
     deadlock_shows_the_blocked_threads,
     spinning_threads_let_time_pass_up_to_a_limit,
     round_trip_takes_its_steps_and_the_loopback_latency,
@@ -85,6 +86,10 @@ fn race_at_an_atomic_is_found_replayed_and_explained() {
     explained.assert_has("      work (").assert_has("the shortest stall that still fails");
     project.squall(0, &["shrink", found.repro(), "--out=../small.json"]);
     project.squall(1, &["run", "../small.json"]).assert_has("overbooked");
+}
+
+fn one_stall_can_outlast_many_sites_of_another_thread() {
+    Project::new("overtake").squall(9, &["exec", "--seeds=12", &PROGRAM, "overtake"]);
 }
 
 fn deadlock_shows_the_blocked_threads() {

@@ -51,8 +51,8 @@ pub(crate) struct ExecArgs {
     /// Stall no thread.
     #[arg(long, conflicts_with = "max_stall", help_heading = heading::SEARCH)]
     no_stalls: bool,
-    /// Let a spinning thread yield at a function, at the point that a hang suggests, or at `{sync}`,
-    /// which is every synchronisation site.
+    /// Let a spinning thread yield at a function, at the point that a hang suggests, or at
+    /// `{sync}`, which is every synchronisation site.
     #[arg(long, value_name = "POINT", help_heading = heading::SEARCH)]
     yield_at: Vec<String>,
     /// Delay each packet between the command's own sockets by this long.

@@ -30,6 +30,19 @@ func TestHangs(t *testing.T) {
 	mutex.Lock()
 }
 
+var garbage []byte
+
+func TestAllocates(t *testing.T) {
+	var done atomic.Bool
+	time.AfterFunc(20*time.Millisecond, func() { done.Store(true) })
+	for count := 0; !done.Load(); count++ {
+		garbage = make([]byte, 1<<20)
+		if count > 100 {
+			t.Fatal("allocating takes no time")
+		}
+	}
+}
+
 func TestPolls(t *testing.T) {
 	done := make(chan bool)
 	time.AfterFunc(time.Millisecond, func() { close(done) })
