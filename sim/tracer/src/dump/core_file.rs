@@ -3,11 +3,10 @@
 
 use super::Writer;
 use super::process::StoppedThread;
-use crate::arch::ELF_MACHINE;
+use crate::arch::{CORE_REGISTER_SETS, ELF_MACHINE, cpu_model};
 use crate::stack::Mapping;
 use elf::abi::{
-    ET_CORE, NT_AUXV, NT_FILE, NT_PRFPREG, NT_PRPSINFO, NT_PRSTATUS, PF_R, PF_W, PF_X, PT_LOAD,
-    PT_NOTE,
+    ET_CORE, NT_AUXV, NT_FILE, NT_PRPSINFO, NT_PRSTATUS, PF_R, PF_W, PF_X, PT_LOAD, PT_NOTE,
 };
 use std::fs::{self, File};
 use std::io;
@@ -161,8 +160,9 @@ fn push_segment(headers: &mut Vec<u8>, kind_and_flags: [u32; 2], fields: [u64; 6
 fn notes(process: &CoreProcess<'_>) -> io::Result<Vec<u8>> {
     let mut notes = Vec::new();
     let mut push = |kind: u64, contents: &[u8]| {
-        notes.extend(bytemuck::bytes_of(&[5, contents.len() as u32, kind as u32]));
-        notes.extend(b"CORE\0\0\0\0");
+        let owner = if kind == elf::abi::NT_ARM_TLS { "LINUX\0" } else { "CORE\0" };
+        notes.extend(bytemuck::bytes_of(&[owner.len() as u32, contents.len() as u32, kind as u32]));
+        notes.extend(format!("{owner:\0<8}").bytes());
         notes.extend(contents);
         notes.resize(notes.len().next_multiple_of(4), 0);
     };
@@ -170,11 +170,19 @@ fn notes(process: &CoreProcess<'_>) -> io::Result<Vec<u8>> {
     for thread in &process.threads {
         push(NT_PRSTATUS, &thread_status(thread, process.signal));
         let mut registers = [0; 1024];
-        if let Ok(size) = thread.tracee.read_register_set(NT_PRFPREG, &mut registers) {
-            push(NT_PRFPREG, &registers[..size]);
+        for kind in CORE_REGISTER_SETS {
+            if let Ok(size) = thread.tracee.read_register_set(kind, &mut registers) {
+                push(kind, &registers[..size]);
+            }
         }
     }
-    push(NT_AUXV, &fs::read(format!("/proc/{}/auxv", process.host_tid))?);
+    // The kernel's copy names features of the host, whose registers a debugger would look for.
+    let mut auxiliary = fs::read(format!("/proc/{}/auxv", process.host_tid))?;
+    for [key, value] in auxiliary.as_chunks_mut::<8>().0.as_chunks_mut::<2>().0 {
+        let fixed = cpu_model::auxiliary_values().into_iter().find(|it| it.0.to_le_bytes() == *key);
+        *value = fixed.map_or(*value, |it| it.1.to_le_bytes());
+    }
+    push(NT_AUXV, &auxiliary);
     push(NT_FILE, &mapped_files(&process.mappings));
     Ok(notes)
 }

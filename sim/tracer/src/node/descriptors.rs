@@ -211,7 +211,9 @@ impl Node {
             return Ok(*file);
         }
         Ok(match kind {
-            FileType::RegularFile | FileType::Directory if !is_pollable(copy, stat.st_nlink) => {
+            FileType::RegularFile | FileType::Directory
+                if !is_pollable(copy, stat.st_nlink as _) =>
+            {
                 let (device, inode) = (stat.st_dev, stat.st_ino);
                 let is_generated = stat.st_nlink == 0 && crate::procfs::path_of(copy).is_some();
                 let may_be_pem = !is_generated

@@ -178,13 +178,8 @@ impl Tracee {
                 // `syscall` instruction, so that no handler runs there.
                 let mask = self.signal_mask()?;
                 self.set_signal_mask(SignalSet::ALL)?;
-                let first = self.registers.call().arguments[0];
-                let entered = if RESTARTS_WITH_SAVED_ARGUMENT { call.with(0, first) } else { call };
-                self.set_registers(&self.registers.repeating_syscall(entered))?;
+                self.set_registers(&self.registers.repeating_syscall(call))?;
                 self.run_to_syscall_stop()?;
-                if entered != call {
-                    self.set_registers(&self.registers.replacing_syscall(call))?;
-                }
                 self.set_signal_mask(mask)?;
             }
             Position::Elsewhere => unreachable!("syscalls are executed only from a syscall stop"),
@@ -242,7 +237,12 @@ impl Tracee {
     /// `ERESTART*` codes. A signal must be pending. `mask` points to the syscall's temporary signal
     /// mask, or is null.
     pub(crate) fn interrupt(&mut self, code: i64, mask: Address) -> Result<(), Failure> {
-        if !mask.is_null() {
+        if RESTARTS_WITH_SAVED_ARGUMENT && code != i64::from(libc::EINTR) {
+            // These syscalls do what those below do, and ignore their first argument.
+            let number = if mask.is_null() { libc::SYS_getpid } else { libc::SYS_ppoll };
+            let first = self.registers.call().arguments[0];
+            self.execute_raw(Call::new(number, &[first, 0, 0, mask.raw(), 8]))?;
+        } else if !mask.is_null() {
             // `rt_sigsuspend` returns immediately here, and makes the kernel restore the old mask
             // after the signal handler.
             self.execute_raw(Call::new(libc::SYS_rt_sigsuspend, &[mask.raw(), 8]))?;

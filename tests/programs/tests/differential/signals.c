@@ -37,6 +37,20 @@ static void waits(void) {
   SHOW(sigwaitinfo(&set, NULL));
 }
 
+static void masked_wait_restarts_after_a_stop(void) {
+  sigset_t mask = block(SIGUSR1);
+  int link[2];
+  pipe(link);
+  struct pollfd entry = {link[0], POLLIN};
+  pid_t child = CHILD(ppoll(&entry, 1, MS(9000), &mask); _exit(entry.revents));
+  nap(10);
+  kill(child, SIGSTOP);
+  waitpid(child, NULL, WUNTRACED);
+  kill(child, SIGCONT);
+  write(link[1], "x", 1);
+  SHOW(reap(child));
+}
+
 static void temporary_masks(void) {
   sigset_t none, current;
   sigemptyset(&none);
@@ -184,6 +198,7 @@ static void sigchld(void) {
   SHOW(wait(NULL));
 }
 
-MAIN(CASE(waits), CASE(temporary_masks), CASE(restarts), CASE(main_thread_preference),
+MAIN(CASE(masked_wait_restarts_after_a_stop),
+     CASE(waits), CASE(temporary_masks), CASE(restarts), CASE(main_thread_preference),
      CASE(signalfd_in_epoll), CASE(stop_and_continue), CASE(stop_interrupts_epoll),
      CASE(sigpipe), CASE(sigchld))

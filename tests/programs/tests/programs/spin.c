@@ -9,7 +9,7 @@
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
-#include <x86intrin.h>
+#include "arch.h"
 
 enum { ROUNDS = 10, THREADS = 4 };
 
@@ -109,7 +109,7 @@ static void use_signals(void) {
     int status;
     signal(SIGTRAP, report_trap);
     read_flag();
-    __asm__ volatile("int3");
+    TRAP();
     if (fork() == 0) {
         sigfillset(&all);
         sigprocmask(SIG_SETMASK, &all, NULL);
@@ -143,7 +143,7 @@ static void rely_on_timing(void) {
 
 static void spin_in_generated_code(void) {
     void *code = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    memcpy(code, "\x90\xeb\xfd", 3); // nop, and a jump back to it
+    memcpy(code, ENDLESS_LOOP, sizeof ENDLESS_LOOP);
     mprotect(code, 4096, PROT_READ | PROT_EXEC);
     ((void (*)(void))code)();
 }

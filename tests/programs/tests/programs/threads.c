@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
-#include <x86intrin.h>
+#include "arch.h"
 
 enum { ROUNDS = 10, THREADS = 4 };
 

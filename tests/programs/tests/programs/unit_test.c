@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
+#include "arch.h"
 
 static pthread_mutex_t locks[2] = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_MUTEX_INITIALIZER};
 static atomic_int seats = 1, is_done, steps;
@@ -46,7 +47,7 @@ static void *work(void *argument) {
     } else if (is("hammer")) {
         while (!is_done) seats++;
     } else {
-        while (!is_done) __builtin_ia32_pause();
+        while (!is_done) SPIN_HINT();
     }
     return 0;
 }

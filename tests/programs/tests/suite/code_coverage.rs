@@ -150,7 +150,7 @@ fn program_in_image_is_covered() {
         printf '{"os":"linux","architecture":"amd64","rootfs":{"diff_ids":["sha256:%.64s"]}}' \
             "$(sha256sum image/layer)" >image/config
         export XDG_CACHE_HOME="$PWD/cache"; squall sweep test.toml --seeds 1"#;
-    shell(&dir, script);
+    shell(&dir, &script.replace("amd64", squall_tracer::portability::IMAGE_ARCHITECTURE));
     assert_runs(&dir, "image", 1);
 }
 

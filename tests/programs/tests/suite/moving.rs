@@ -11,6 +11,7 @@ tests![
     absolute_paths_fall_back_to_the_current_directory,
     regression_test_fails_if_its_repro_cannot_run,
     nodes_see_a_fixed_machine,
+    repro_of_another_architecture_is_refused,
     archive_has_only_used_files_and_works_in_every_command,
     archive_has_inherited_variables_only_if_the_run_needs_them,
     damaged_archive_is_one_error,
@@ -112,9 +113,22 @@ fn regression_test_fails_if_its_repro_cannot_run() {
     assert!(failure().starts_with("cannot run"));
 }
 
+fn repro_of_another_architecture_is_refused() {
+    let top = Checkouts::new("architecture", COMMAND);
+    top.check("old", PIN, 1, "running");
+    top.edit_config(|config| config["host"]["architecture"] = "s390x".into());
+    for command in ["run", "pack", "shrink", "verify"] {
+        top.check("old", &format!("{command} ../r.json"), 2, "recorded on s390x, and this host");
+    }
+}
+
 fn nodes_see_a_fixed_machine() {
     let top =
         Checkouts::new("machine", &format!("command = ['{}']", compiled("programs/identity.c")));
+    if cfg!(target_arch = "aarch64") {
+        top.check("old", PIN, 1, "25000000 1 0 16 6.1.0 5120 UTC UTC . .. c b z");
+        return;
+    }
     top.check("old", PIN, 1, "GenuineIntel 13 6.1.0 3632 UTC UTC . .. c b z");
     let has_faulting = fs::read_to_string("/proc/cpuinfo").unwrap().contains(" cpuid_fault");
     top.check("old", "doctor it.toml", 0, if has_faulting { "ok" } else { "no CPUID faulting" });

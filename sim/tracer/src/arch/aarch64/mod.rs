@@ -18,9 +18,10 @@ pub(crate) const SYSCALL_INSTRUCTION: CodeUnit = 0xd400_0001_u32.to_le_bytes();
 pub(crate) const SECCOMP_ARCH: seccompiler::TargetArch = seccompiler::TargetArch::aarch64;
 pub(crate) const SYSCALL_COLUMN: usize = 1;
 /// A syscall's result overwrites its first argument. The kernel restarts a syscall with a copy from
-/// the thread's last `svc`, which ptrace cannot change.
+/// the last syscall that it has executed, which may be an injected one.
 pub(crate) const RESTARTS_WITH_SAVED_ARGUMENT: bool = true;
 pub(crate) const ELF_MACHINE: u16 = elf::abi::EM_AARCH64;
+pub(crate) const CORE_REGISTER_SETS: [u64; 2] = [elf::abi::NT_PRFPREG, elf::abi::NT_ARM_TLS];
 /// A copy of a thread would lack that argument, and x7, which a syscall-exit-stop hides.
 pub(crate) const HAS_SNAPSHOTS: bool = false;
 pub(crate) const VECTOR_REGISTER_SET: u64 = elf::abi::NT_PRFPREG;
