@@ -194,7 +194,7 @@ x-squall: { faults: [] }";
 pub(crate) fn image_saved_on_another_platform_is_found_in_its_index() {
     let compose = "services: { app: { image: ./image } }\nx-squall: { faults: [] }";
     let project = project("platform", compose, "say runs")
-        .with("image/manifest.json", r#"[{"Config": "arm.json", "Layers": []}]"#)
-        .with("image/arm.json", r#"{"os": "linux", "architecture": "arm64"}"#);
+        .with("image/manifest.json", r#"[{"Config": "s390.json", "Layers": []}]"#)
+        .with("image/s390.json", r#"{"os": "linux", "architecture": "s390x"}"#);
     assert_eq!(said(&project, RUN), ["runs"]);
 }

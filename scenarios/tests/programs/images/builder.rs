@@ -81,8 +81,9 @@ pub(crate) fn write_layout(directory: &Path, settings: &Value, layers: Vec<Layer
         layers.into_iter().map(|it| write("layer.v1.tar", &finish(it))).collect();
     let ids: Vec<&Value> = layers.iter().map(|layer| &layer["digest"]).collect();
     let rootfs = json!({"type": "layers", "diff_ids": ids});
+    let native = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
     let config =
-        json!({"os": "linux", "architecture": "amd64", "config": settings, "rootfs": rootfs});
+        json!({"os": "linux", "architecture": native, "config": settings, "rootfs": rootfs});
     let config = write("config.v1+json", config.to_string().as_bytes());
     let manifest = json!({"schemaVersion": 2, "config": config, "layers": layers});
     let manifest = write("manifest.v1+json", manifest.to_string().as_bytes());

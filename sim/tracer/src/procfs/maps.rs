@@ -3,6 +3,7 @@
 
 use super::process::RESIDENT_KIB;
 use super::virtual_inode;
+use crate::arch::RESIDENT_PAGES_KEY;
 use crate::node::Node;
 
 /// The width to which the fields before the path are padded in a line of `/proc/PID/maps`.
@@ -28,7 +29,7 @@ fn rewrite_with(
         text += &match key {
             _ if !key.ends_with(':') => rewrite_header(line, inode_of)?,
             "Size:" | "KernelPageSize:" | "MMUPageSize:" | "VmFlags:" => line.into(),
-            "Rss:" | "Pss:" | "Private_Clean:" => format!("{key:16}{resident_kib:8} kB"),
+            "Rss:" | "Pss:" | RESIDENT_PAGES_KEY => format!("{key:16}{resident_kib:8} kB"),
             _ if line.ends_with(" kB") => format!("{key:16}{:8} kB", 0),
             _ => format!("{key:16}{:8}", 0),
         };

@@ -26,6 +26,8 @@ pub(crate) const CORE_REGISTER_SETS: [u64; 2] = [elf::abi::NT_PRFPREG, elf::abi:
 pub(crate) const HAS_SNAPSHOTS: bool = false;
 pub(crate) const VECTOR_REGISTER_SET: u64 = elf::abi::NT_PRFPREG;
 pub(crate) const EPOLL_PADDING: usize = 4;
+/// Redis tests for a bug of old Arm kernels, and exits unless a page has this state after a `fork`.
+pub(crate) const RESIDENT_PAGES_KEY: &str = "Shared_Dirty:";
 const NT_ARM_SYSTEM_CALL: u64 = 0x404;
 /// The register from which `svc` takes the syscall's number.
 const NUMBER: usize = 8;

@@ -26,6 +26,8 @@ pub(crate) const HAS_SNAPSHOTS: bool = true;
 pub(crate) const VECTOR_REGISTER_SET: u64 = 0x202;
 /// The bytes between the fields of `struct epoll_event`.
 pub(crate) const EPOLL_PADDING: usize = 0;
+/// The line of `smaps` that counts the resident pages of every mapping.
+pub(crate) const RESIDENT_PAGES_KEY: &str = "Private_Clean:";
 
 plain_struct! {
     pub(crate) struct Stat {
