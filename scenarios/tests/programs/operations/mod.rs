@@ -292,6 +292,7 @@ pub(crate) fn bad_declaration_is_one_error_with_its_line() {
         ("\"unique\"", "{ size = '1B..1GB' }", 17, "at most 16MB"),
         ("\"unique\"", "{ choice = [] }", 17, "at least one choice"),
         ("\"unique\"", "{ result = 'login' }", 17, "the name of another operation"),
+        ("port = 8080\n", "\n", 14, "requests go to port 80, not to 8080"),
         ("token =", "value =", 17, "already an argument of the model"),
         ("model = \"add\"", "", 16, "`{value}` is not an argument"),
         ("result = \"/total\"", "args.account = 'key'", 23, "the model takes for one"),

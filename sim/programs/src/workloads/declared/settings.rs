@@ -306,6 +306,14 @@ impl Validator<'_> {
                 return self.error(&["headers", name], format!("cannot set the header `{name}`"));
             }
         }
+        let target = self.config.target_kind().and_then(|kind| self.config.programs.get(kind));
+        if (self.config.client, self.config.port) == (Client::Http, None)
+            && let Some(port) = target.and_then(|program| program.ready.as_ref()?.port)
+            && port != 80
+        {
+            let message = format!("requests go to port 80, not to {port}; set `config.port`");
+            return self.error(&["http"], message);
+        }
         self.validate_placeholders("http", "`http`, `headers` or `body`")
     }
 
