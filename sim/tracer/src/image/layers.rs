@@ -117,7 +117,10 @@ impl Tree<'_> {
         let budget = Cell::new(METADATA_MAX);
         let mut budgeted = Budgeted(decompress(&mut stored)?, &budget);
         let mut plain = Hashing::new(&mut budgeted);
-        for entry in tar::Archive::new(&mut plain as &mut dyn Read).entries()? {
+        // umoci omits the padding of the last entry, and the blocks that end an archive.
+        let padding = Cell::new(METADATA_MAX);
+        let mut padded = (&mut plain).chain(Budgeted(io::repeat(0).take(1024), &padding));
+        for entry in tar::Archive::new(&mut padded as &mut dyn Read).entries()? {
             let mut entry = entry?;
             let headers = METADATA_MAX - budget.get();
             self.byte_count = self.byte_count.saturating_add(entry.size()).saturating_add(headers);
@@ -129,6 +132,9 @@ impl Tree<'_> {
             self.add(&path, &mut entry)
                 .map_err(about(path.display().to_string().escape_debug()))?;
             io::copy(&mut entry, &mut io::sink())?;
+            if padding.get() < METADATA_MAX {
+                return invalid("it is truncated");
+            }
             budget.set(METADATA_MAX);
         }
         plain.finish()

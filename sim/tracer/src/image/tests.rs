@@ -226,6 +226,18 @@ fn malformed_entries_are_refused_and_leave_nothing() {
 }
 
 #[test]
+fn layer_may_lack_its_padding_but_not_its_data() {
+    let (fixture, whole) = (Fixture::new("padding"), layer(&[(Regular, "a", "12")]));
+    let load = |data: usize| {
+        let cut = [whole[..whole.len() - 3 * 512 + data].to_vec()];
+        fixture.write_index(&[fixture.manifest(&config(&cut), &cut)]);
+        fixture.load()
+    };
+    assert_eq!(list_image(&load(2).unwrap()), "a=12");
+    assert!(load(1).unwrap_err().contains("truncated"));
+}
+
+#[test]
 fn every_digest_is_verified() {
     let fixture = Fixture::new("digests");
     let (good, bad) = ([layer(&[(Regular, "a", "1")])], [layer(&[(Regular, "a", "2")])]);
