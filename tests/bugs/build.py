@@ -61,6 +61,9 @@ def build_go_workload(system: System, version: str, directory: Path) -> None:
 def build_go_server(module: str, version: str, tags: str, directory: Path) -> None:
     """Builds a server in a module of its own, so that it has the dependencies of its release."""
     text = f"module squall.example/server\n\ngo 1.26.0\n\nrequire {module} v{version}\n"
+    if "enable_antithesis_sdk" in tags:
+        # Early versions of the SDK need cgo.
+        text += "require github.com/antithesishq/antithesis-sdk-go v0.9.0-default-no-op\n"
     go_build(write_module(directory, "server", text), module, directory / "bin/server", tags)
 
 
