@@ -17,6 +17,7 @@ use crate::output::formatting::{format_count, format_duration, format_number, sh
 use crate::output::shrink_summary::{format_changed_settings, format_obstacles};
 use crate::output::verdict::format_heading;
 use serde_json::json;
+use squall_engine::plan::{NamedDelivery, Override};
 use squall_explore::repro::{Origin, StoredRepro};
 use squall_explore::shrink::{
     ShrinkError, ShrinkLimits, ShrinkOutcome, ShrinkResult, Size, StopReason,
@@ -173,7 +174,7 @@ fn format_result(outcome: &ShrinkOutcome, wall_ns: u64, paint: OutputStyle) -> V
     lines
 }
 
-/// Lists what makes messages of the shrunk run slower than its `network.latency`.
+/// Lists the messages of the shrunk run that are duplicated, or slower than its `network.latency`.
 fn format_delays(ShrinkResult { plan, .. }: &ShrinkResult) -> Vec<String> {
     const SHOWN_MAX: usize = 8;
     let mut lines = Vec::new();
@@ -189,6 +190,9 @@ fn format_delays(ShrinkResult { plan, .. }: &ShrinkResult) -> Vec<String> {
         lines.truncate(SHOWN_MAX);
         lines.insert(0, format!("  {count}{suffix}:"));
     }
+    let is_duplicated = |it: &&Override| it.fate != NamedDelivery::Drop && it.copy.is_some();
+    let duplicated = plan.overrides.iter().filter(is_duplicated).take(SHOWN_MAX);
+    lines.extend(duplicated.map(|entry| format!("  {} is duplicated", entry.describe())));
     if let Some(priorities) = &plan.network.priorities {
         lines.push(format!("  link priorities delay messages (hold {})", priorities.hold));
     }
