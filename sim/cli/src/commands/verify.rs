@@ -5,7 +5,7 @@ use crate::host::console::{Console, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::limits::job_count;
 use crate::ops::measuring::{format_measure_command, store_measurement};
-use crate::ops::{inputs, repro_file};
+use crate::ops::{inputs, repro_file, scenario_edits};
 use crate::options::{LimitArgs, heading};
 use crate::output::formatting::{format_count, shell_quote_path};
 use serde_json::{Value, json};
@@ -78,12 +78,15 @@ pub(crate) fn verify(
     paths.iter().try_for_each(|path| read_failure(catalogue, path).map(drop))?;
     let mut exit = Exit::Fine;
     for path in &paths {
-        let (subject, repro) = read_failure(catalogue, path)?;
+        let (subject, mut repro) = read_failure(catalogue, path)?;
         if !options.json {
             let signature = repro.signature.as_deref().unwrap_or_default();
             console.print_title(&format!("{path} · {signature}"))?;
         }
         let packed = repro_file::is_archive(path).then_some(ARCHIVE_NOTE);
+        if packed.is_none() && !options.measure {
+            scenario_edits::apply(catalogue, subject, &mut repro, console);
+        }
         for note in repro.notes.iter().map(String::as_str).chain(packed) {
             let line = format!("squall: note: {path}: {note}");
             console.eprint_line(&repro_file::escape_newlines(&line));

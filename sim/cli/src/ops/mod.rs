@@ -14,6 +14,7 @@ pub(crate) mod recording;
 pub(crate) mod replay_backend;
 pub(crate) mod repro_file;
 pub(crate) mod run_progress;
+pub(crate) mod scenario_edits;
 pub(crate) mod shrinking;
 pub(crate) mod skipping;
 pub(crate) mod what_if;

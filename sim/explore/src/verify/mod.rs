@@ -1,6 +1,6 @@
 //! Decides whether the failure of a repro is fixed, from variants of its plan.
 //!
-//! Invariant: the order of the variants and the number that a fix needs depend only on the repro.
+//! Invariant: the order of the variants and the number that a fix needs do not depend on the host.
 //! A time limit can end the sequence early, but the verdict is then never [`Verdict::Fixed`].
 
 mod measure;
@@ -20,6 +20,11 @@ use variants::{Evidence, Sample, Variants};
 const ROUNDS: u32 = 30;
 /// The number of variants of each family for a repro without a stored rate.
 const UNMEASURED_ROUNDS: u32 = 100;
+/// The most variants of each family for Rust nodes. Their runs are cheap enough to catch a fix
+/// that only makes the bug rarer.
+const RUST_ROUNDS_MAX: u64 = 1_000;
+/// The total cost of the fresh variants of Rust nodes, if that pays for more than the least number.
+const RUST_FRESH_COST: u64 = 20_000_000;
 /// The most variants that are tried for each required pass.
 const ATTEMPTS_PER_PASS: u32 = 4;
 
@@ -96,8 +101,8 @@ impl Verification {
                 format!("{none_fails}, but a run has no verdict: {reason}")
             }
             (Verdict::OutOfTime, Some(before)) => format!(
-                "{none_fails}, but time ran out: a fix needs {ROUNDS} of each family, and {} {} \
-                 ones that pass",
+                "{none_fails}, but time ran out: a fix needs at least {ROUNDS} of each family, and \
+                 {} {} ones that pass",
                 before.required_passes(),
                 before.family
             ),
@@ -120,7 +125,7 @@ pub fn verify(
     stop: &mut dyn FnMut(u32) -> bool,
 ) -> Result<Verification, PlanError> {
     let variants = Variants::new(executor.subject(), repro);
-    let mut state = Verifier::new(&variants, repro);
+    let mut state = Verifier::new(&variants, repro, affordable_rounds(executor, &variants));
     let run = executor.run_without_history(repro.plan.clone(), None)?;
     let reruns = executor.rerun_changed_repro(repro, &run.report.outcome, &mut |_| {})?;
     for run in std::iter::once(run).chain(reruns.delayed_failure) {
@@ -147,6 +152,17 @@ pub fn verify(
     Ok(Verification { verdict, failure: same_failure.or(other_failure), runs, passed, before })
 }
 
+/// Returns how many variants of each family fit the budget for Rust nodes, from the cost of one.
+fn affordable_rounds(executor: &mut Executor<'_>, variants: &Variants<'_>) -> u32 {
+    if executor.subject().starts_programs() || !variants.families.contains(&Family::Fresh) {
+        return 0;
+    }
+    let plan = variants.plan(Family::Fresh, Sample::Verification, 0);
+    let Ok(run) = plan.and_then(|plan| executor.run_without_history(plan, None)) else { return 0 };
+    let cost = executor.subject().cost(run.report.outcome.events);
+    (RUST_FRESH_COST / cost.max(1)).min(RUST_ROUNDS_MAX) as u32
+}
+
 /// Repeats a run with its history if all its operations may have succeeded in its extension, which
 /// the statistics omit.
 fn add_late_results(
@@ -165,6 +181,8 @@ struct Verifier<'a> {
     variants: &'a Variants<'a>,
     before: Option<FailureRate>,
     required_passes: u32,
+    /// The number of variants of each family.
+    rounds: u32,
     /// The number of variants for which the families take turns.
     shared_runs: u32,
     runs: u32,
@@ -178,13 +196,14 @@ struct Verifier<'a> {
 }
 
 impl<'a> Verifier<'a> {
-    fn new(variants: &'a Variants<'a>, repro: &StoredRepro) -> Verifier<'a> {
+    fn new(variants: &'a Variants<'a>, repro: &StoredRepro, affordable: u32) -> Verifier<'a> {
         let before = repro.variants.clone().filter(|rate| variants.families.contains(&rate.family));
-        let rounds = if before.is_some() { ROUNDS } else { UNMEASURED_ROUNDS };
+        let rounds = if before.is_some() { ROUNDS.max(affordable) } else { UNMEASURED_ROUNDS };
         Verifier {
             variants,
             required_passes: before.as_ref().map_or(0, FailureRate::required_passes),
             before,
+            rounds,
             shared_runs: rounds * variants.families.len() as u32,
             runs: 0,
             passed: 0,
@@ -200,7 +219,7 @@ impl<'a> Verifier<'a> {
     fn variant_at(&self, index: u32) -> (Family, u32) {
         let families = &self.variants.families;
         match (&self.before, index.checked_sub(self.shared_runs)) {
-            (Some(rate), Some(extra)) => (rate.family, ROUNDS + extra),
+            (Some(rate), Some(extra)) => (rate.family, self.rounds + extra),
             _ => (families[index as usize % families.len()], index / families.len() as u32),
         }
     }
@@ -208,7 +227,7 @@ impl<'a> Verifier<'a> {
     fn is_complete(&self) -> bool {
         let is_enough = |extra: u32| {
             self.passed >= self.required_passes
-                || ROUNDS + extra >= self.required_passes * ATTEMPTS_PER_PASS
+                || self.rounds + extra >= self.required_passes * ATTEMPTS_PER_PASS
         };
         self.same_failure.is_some()
             || self.runs.checked_sub(self.shared_runs).is_some_and(is_enough)

@@ -9,6 +9,7 @@ use std::process::Command;
 tests![
     edit_that_changes_random_numbers_still_fails,
     fix_needs_a_rate_and_enough_time,
+    edited_settings_of_a_program_apply_unless_the_test_has_changed,
     invalid_input_is_rejected,
 ];
 
@@ -98,6 +99,19 @@ fn fix_needs_a_rate_and_enough_time() {
     project.expect("verify it.json --for 1ns", 4, "time ran out");
     project.build("-DFAIL=return 2");
     project.expect("verify it.json --for 1ns", 1, "FAILS DIFFERENTLY");
+}
+
+fn edited_settings_of_a_program_apply_unless_the_test_has_changed() {
+    let project = Project::new("settings");
+    let edit = |old: &str, new: &str| {
+        let text = fs::read_to_string(project.0.join("it.toml")).expect("the scenario exists");
+        fs::write(project.0.join("it.toml"), text.replace(old, new)).expect("it is writable");
+    };
+    project.store_rate(0.5);
+    edit(&format!("{}/ticket", project.0.display()), "sleep', 'infinity");
+    project.expect("verify it.json", 0, "using what has changed in it.toml: node.command");
+    edit("100ms", "1ms");
+    project.expect("verify it.json", 1, "keeps all of its recorded settings");
 }
 
 fn invalid_input_is_rejected() {

@@ -123,8 +123,9 @@ fn verify_needs_enough_conclusive_variants() {
         let output = run_squall(&format!("verify {path} --out {}", dir.path().display()));
         assert!(output.exit == exit && output.out.contains(want), "{}{}", output.out, output.err);
     };
-    // 0.9^44 is the first power below 1%.
-    verify(&|_| {}, 0, "FIXED: 0 of 44 fresh variants fail; 100% did before");
+    verify(&|_| {}, 0, "FIXED: 0 of 1000 fresh variants fail; 100% did before");
+    // 0.996^1149 is the first power below 1%.
+    verify(&|repro| repro["variants"]["at_least"] = 0.004.into(), 0, "FIXED: 0 of 1149 fresh");
     verify(&|repro| repro["origin"]["sets"] = json!(["limits.events=20"]), 4, "has no verdict");
     verify(&|repro| repro["plan"]["config"]["bug"] = "panic".into(), 1, "FAILS DIFFERENTLY");
     verify(&remove_origin, 4, "has no failure rate");
