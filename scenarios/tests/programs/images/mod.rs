@@ -352,7 +352,7 @@ pub(crate) fn repro_moves_and_packs_with_its_mounts() {
     project.write("app/used", "mount\n");
     project.write("app/unread", "secret\n");
     project.configure("image = 'image'\nmounts = { '/app' = './app' }");
-    project.squall("run it.toml --seed 1 --pin it.json", 1);
+    project.squall("shrink it.toml --seed 1 --out it.json", 0);
     fs::rename(&project.0, &moved.0).expect("cannot move the project");
     let listing = moved.squall("pack it.json", 0);
     assert!(listing.contains("moved/app/used\n") && !listing.contains("unread"), "{listing}");
@@ -361,4 +361,5 @@ pub(crate) fn repro_moves_and_packs_with_its_mounts() {
     }
     let output = moved.squall("run it.squall.tgz", 1);
     assert!(output.contains("volume mount /app/") && !output.contains("squall: "), "{output}");
+    assert!(!output.contains("checksums"), "the packed image counts as a change: {output}");
 }

@@ -55,11 +55,13 @@ pub(crate) fn export(
     if options.unchecked && options.format != ExportFormat::JepsenEdn {
         return Err(CliError::Usage("--unchecked applies only to --format jepsen-edn".to_string()));
     }
-    let at = match options.at {
-        Some(at) => resolve_event_id(&recording, at)?,
-        None => {
-            recording.violation().map_or(recording.last_event_id(), |violation| violation.event)
-        }
+    // An outage of real programs is reported when its limit expires, long after its cause.
+    let subject = catalogue.subject(&recording.header.plan.scenario.protocol);
+    let has_programs = subject.is_some_and(|subject| subject.starts_programs());
+    let at = match (options.at, recording.focus()) {
+        (Some(at), _) => resolve_event_id(&recording, at)?,
+        (None, Some(focus)) if has_programs => focus,
+        _ => recording.violation().map_or(recording.last_event_id(), |violation| violation.event),
     };
     let format = match options.format {
         ExportFormat::Jsonl => Format::JsonLines,

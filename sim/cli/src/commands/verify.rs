@@ -274,6 +274,11 @@ impl Case<'_> {
         console.print_line(&format!("{label}: {}", result.describe()))?;
         if let Some((symptom, again)) = symptom.zip(again) {
             console.print_line(&format!("  {symptom}"))?;
+            let run = result.failure.as_ref().map(|failure| &failure.run);
+            if let Some(violation) = run.and_then(|run| run.report.outcome.violation()) {
+                let headline = violation.sentence.lines().next().unwrap_or_default();
+                console.print_line(&format!("  {headline}"))?;
+            }
             console.print_line(&format!("{}   {again}", paint.bold("again")))?;
         } else if result.verdict == Verdict::Unmeasured
             || result.verdict == Verdict::OutOfTime && verify::needs_measuring(&self.repro)

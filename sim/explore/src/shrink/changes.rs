@@ -48,9 +48,9 @@ pub fn diff_settings(before: &Plan, after: &Plan) -> Vec<SettingChange> {
     changes
 }
 
-/// Returns the plan's settings as JSON, without its seeds, faults, operations, test commands and
-/// message overrides. Workload phases and the original duration are also omitted, because they
-/// change only with the run's duration.
+/// Returns the plan's settings as JSON, without its seeds, faults, operations, test commands,
+/// checksums and message overrides. Workload phases and the original duration are also omitted,
+/// because they change only with the run's duration.
 fn settings_as_json(plan: &Plan) -> Value {
     let mut workload = plan.workload.clone();
     workload.phases.clear();
@@ -58,6 +58,7 @@ fn settings_as_json(plan: &Plan) -> Value {
     if let Some(table) = config.as_object_mut() {
         table.remove(ORIGINAL_DURATION_KEY);
         table.remove(TEST_COMMANDS_KEY);
+        table.remove("checksums");
         table.remove(squall_engine::sim::ObservedFailure::CONTINUE_KEY);
     }
     json!({

@@ -180,7 +180,8 @@ pub(super) fn pack(
     for (name, directory) in &images {
         let files = packed.iter().filter(|file| file.origin.as_ref() == Some(directory));
         let Some((_, source)) = mounts.iter().find(|it| it.0 == *directory) else {
-            lines.insert(format!("image {}: {} files", project::real_word(name), files.count()));
+            let (name, count) = (project::real_word(name), files.count());
+            lines.insert(format!("image {name}: {count} of its files"));
             continue;
         };
         for rest in files.filter_map(|file| Path::new(&file.path).strip_prefix(HostCopy::PATH).ok())
