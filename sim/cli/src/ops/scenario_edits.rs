@@ -32,7 +32,7 @@ pub(crate) fn apply(
     let new = repro_file::regenerate_plan(subject, &edited);
     let Some(new) = new.filter(|new| test(new) == test(&old)) else {
         repro.notes.push(format!(
-            "the test in {file} has changed, so the repro keeps all of its recorded settings"
+            "{file} has another test or is invalid, so the repro keeps all of its recorded settings"
         ));
         return;
     };
