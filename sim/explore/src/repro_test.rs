@@ -123,7 +123,7 @@ impl Executor<'_> {
         on_original: &mut dyn FnMut(&Plan),
     ) -> Result<ReproReruns, PlanError> {
         let mut reruns = self.rerun_changed_repro(repro, outcome, on_original)?;
-        // A variant must not stand in for a violation that the plan itself is expected to show.
+        // Skip variants if the scenario has `expect`, which the plan itself must satisfy.
         if is_stale(repro, outcome)
             && repro.plan.scenario.expect.is_none()
             && !reruns.deciding_run().is_some_and(|run| repro.is_reproduced_by(run))

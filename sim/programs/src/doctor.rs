@@ -51,8 +51,8 @@ pub(crate) fn missing_programs(config: &Config, roster: &Roster) -> Vec<Finding>
     findings
 }
 
-/// Returns the script of a program's interpreter if nothing can put it on the node. The scripts of
-/// the host have absolute paths in a plan.
+/// Returns the script that an interpreter is told to run, if the node will not have it. A plan
+/// gives host scripts absolute paths, so only a bare file name can be missing.
 fn missing_script<'w>(words: &'w [String], program: &Program) -> Option<&'w String> {
     const INTERPRETERS: [&str; 8] = ["bash", "java", "node", "perl", "php", "python", "ruby", "sh"];
     let name = words.first()?.rsplit('/').next()?;

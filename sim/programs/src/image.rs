@@ -121,7 +121,7 @@ pub(crate) fn complete(mut program: Program) -> Program {
     program
 }
 
-/// Returns true if a word of a command comes from the image, where braces are no placeholders.
+/// Returns true if `word` comes from the image's commands, in which braces are literal.
 pub(crate) fn has_word(image: &Image, word: &String) -> bool {
     let config = &image.config;
     config.entrypoint.contains(word)
@@ -144,7 +144,7 @@ pub(crate) fn prepare_boot(program: &Program, boot: &mut Boot) {
     container.working_dir = format!("/{}", working_dir.map_or("", |it| it.trim_start_matches('/')));
     container.volumes = [&image.config.volumes[..], &program.volumes].concat();
     let directories = program.copy.iter().filter(|(_, source)| host_path(source).is_dir());
-    // A copy to the working directory itself adds to it.
+    // A copy to `.` is merged into the working directory, and does not hide its files.
     let is_hiding = |name: &String| Path::new(name).file_name().is_some();
     container.hidden = directories.map(|(name, _)| name.clone()).filter(is_hiding).collect();
     container.tmpfs.clone_from(&program.tmpfs);

@@ -143,8 +143,8 @@ fn resolve_entry(entry: &Entry<'_>, all: &[Entry<'_>], roster: &Roster) -> io::R
     Ok(Resolved { kind: entry.kind.into(), source: entry.source.into(), mount, digest, fits_disk })
 }
 
-/// Returns the user whose image fills a named volume: the first that has files at its target, or
-/// else the first that has the directory.
+/// Chooses the mount whose image initialises a named volume: the first whose image has files at the
+/// mount point, or else the first whose image has that directory.
 fn find_provider<'a>(users: &[&'a Entry<'a>]) -> io::Result<&'a Entry<'a>> {
     let mut with_directory = None;
     for &user in users {

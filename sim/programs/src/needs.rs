@@ -66,7 +66,7 @@ impl Need {
         std::path::absolute(newest).ok()
     }
 
-    /// Returns true if the install command of another version has filled `dir`.
+    /// Returns true if a different version of the software is installed in `dir`.
     fn has_other_version(&self, dir: &Path) -> bool {
         let Some(package) = &self.conda else {
             let pom = fs::read_to_string(dir.join("pom.xml"));

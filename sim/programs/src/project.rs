@@ -60,7 +60,7 @@ pub(crate) fn directory() -> PathBuf {
     entered.or_else(|| std::env::current_dir().ok()).unwrap_or_default()
 }
 
-/// Returns the project and its ancestors, each after the path that plans have for it.
+/// Returns the project directory and its ancestors, as pairs of (path in plans, real path).
 fn places() -> Vec<(PathBuf, PathBuf)> {
     // The names have no digit, because the cause of a failure omits every word with one.
     let name = |level| format!("{PLACE}{}", "-up".repeat(level));
@@ -92,8 +92,8 @@ fn canonicalize(path: &Path) -> io::Result<PathBuf> {
     archive().map_or_else(|| real.canonicalize(), |archive| archive.canonicalize(&real))
 }
 
-/// Returns the plan's form of a path that is absolute or relative to the project. An absolute path
-/// stays so if it is outside the project.
+/// Converts an absolute or project-relative path to the form that plans store. An absolute path
+/// outside the project stays absolute.
 pub(crate) fn plan_path(path: &Path) -> String {
     let mut real = PathBuf::new();
     for component in real_path(path).components() {

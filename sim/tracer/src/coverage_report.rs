@@ -42,6 +42,6 @@ pub struct CoveredBlock {
     pub is_skipped: bool,
     /// Whether the block's count is positive.
     pub is_reached: bool,
-    /// Whether the count is positive for another reason than calls that have not returned.
+    /// Whether the block certainly ran. Unfinished calls can inflate the counts that LLVM derives.
     pub is_confirmed: bool,
 }

@@ -91,7 +91,7 @@ pub struct Stack {
 pub struct Core {
     /// The ELF core file.
     pub path: PathBuf,
-    /// The host's own executable, or a copy of the node's.
+    /// The executable's path on the host. It is a copy if only the node has that file.
     pub executable: PathBuf,
     /// The directory with copies of the libraries that the host does not have.
     pub libraries: Option<PathBuf>,

@@ -69,11 +69,11 @@ impl Display for CodePoint {
 pub struct RareSites {
     /// The command whose threads stall.
     pub job: JobId,
-    /// The time since its last pass after which a site is rare, in nanoseconds, if any is.
+    /// A site is rare if it was not reached for this many nanoseconds. With `None`, no site is.
     pub interval: Option<u64>,
     /// The longest stall, in nanoseconds.
     pub max_stall: u64,
-    /// The longest of the stalls that are spread evenly over syscall numbers, in nanoseconds.
+    /// The maximum length of a stall under `limits.stall_even`, in nanoseconds.
     pub even_stall: Option<u64>,
 }
 
@@ -96,7 +96,7 @@ impl RareSites {
 pub struct DelayScript {
     /// The only delays to inject until the next boot, or `None` for the random ones.
     pub only: Option<Vec<ThreadDelay>>,
-    /// Whether `thread` and `nth_in_thread` locate the delays in `only`, instead of `nth_in_node`.
+    /// Whether delays in `only` match by `thread` and `nth_in_thread`, not by `nth_in_node`.
     pub counts_per_thread: bool,
     /// Whether the reported delays have a thread name and a stack.
     pub has_stacks: bool,
@@ -110,9 +110,9 @@ pub struct ThreadDelay {
     pub place: String,
     /// The thread's id on its node.
     pub thread: i32,
-    /// How often all threads have come to `place` since the boot, including this time.
+    /// The number of visits to `place` by all threads since the boot, including this one.
     pub nth_in_node: u64,
-    /// How often this thread has come to `place` since the boot, including this time.
+    /// The number of visits to `place` by this thread since the boot, including this one.
     pub nth_in_thread: u64,
     /// The length of a random stall, in nanoseconds.
     pub stall: Option<u64>,

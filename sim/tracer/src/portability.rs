@@ -22,7 +22,7 @@ pub const DYNAMIC_LOADER: &str =
 pub struct HostFiles {
     /// The archive whose files replace those of the host.
     pub archive: Option<Archive>,
-    /// Top-level directories of nodes, each with the directory of the host that it shows.
+    /// Pairs of a top-level directory on the nodes and the host directory that is mounted there.
     pub project_mounts: Vec<(PathBuf, PathBuf)>,
     /// Whether responses list the files that nodes use.
     pub records_use: bool,
@@ -33,7 +33,7 @@ pub struct HostFiles {
 #[serde(deny_unknown_fields)]
 pub struct Archive {
     pub project: PathBuf,
-    /// The uid and gid of the user, unless that could use all ids.
+    /// The uid and gid of the user who packed the archive, or `None` if all ids were mapped.
     pub user: Option<(u32, u32)>,
     /// The imported directories that were too large to be copied into nodes.
     pub mounted: Vec<PathBuf>,

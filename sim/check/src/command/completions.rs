@@ -1,5 +1,5 @@
-//! Rejects a completion whose value describes another operation than its invocation. The checkers
-//! use only one of the two, so their verdict would be about a history that nobody recorded.
+//! Rejects a completion whose value does not match its invocation. The checkers use only one of the
+//! two values, so they would check a history that nobody recorded.
 
 use crate::format::{Call, Datum, FormatError, Outcome};
 use crate::internal::{CompletedCall, Transcript};
@@ -27,13 +27,13 @@ const REPEATING: [&str; 16] = [
 /// The texts that acknowledge an operation, in lower case.
 const ACKNOWLEDGEMENTS: [&str; 7] = ["", "ok", "ack", "done", "success", "stored", "written"];
 
-/// An operation is taken to return a result of its own, such as a revision or a length, if most of
-/// its completions differ from the argument, and at least this many.
+/// If most completions of an operation differ from their argument, and at least this many do, they
+/// are treated as results (such as revisions or lengths) rather than as mismatches.
 const OWN_RESULTS_MIN: usize = 3;
 
-/// Checks the completions of a history without transactions. `is_keyed` is true if values are
-/// `[key value]` pairs, and `exempt` is an operation to which the model gives a result of its own.
-/// Returns a note for each operation whose results are ignored.
+/// Checks the completions of a history without transactions. Returns a note for each operation
+/// whose results are ignored. `is_keyed` means that values are `[key value]` pairs. `exempt` names
+/// an operation whose results the model interprets.
 pub(super) fn check_arguments(
     transcript: &Transcript,
     is_keyed: bool,

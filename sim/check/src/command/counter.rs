@@ -94,7 +94,7 @@ fn collect_numbers(datum: &Datum, numbers: &mut Vec<i64>) {
     }
 }
 
-/// Returns the numbers in a call's result, apart from an argument that precedes another number.
+/// Returns the numbers in a call's result. For `[argument number]`, returns only the number.
 fn numbers_of(call: &Call) -> Vec<i64> {
     let mut numbers = Vec::new();
     if let Outcome::Ok { value, .. } = &call.outcome {
@@ -120,8 +120,8 @@ fn is_own_result((call, result): &(&Call, i64)) -> bool {
     Datum::Number(*result) != call.value
 }
 
-/// Returns how many increments begin at a value that is known to have existed, or 0 if none begins
-/// at the initial value. Revisions and status codes score low.
+/// Scores how well the results fit a counter: counts the increments whose old value is `initial` or
+/// some increment's new value. Returns 0 if no increment starts from `initial`.
 fn count_linked(increments: &[(&Call, i64)], initial: i64, returns_new: bool) -> usize {
     let old = |(call, result): &(&Call, i64)| {
         if returns_new { result.wrapping_sub(amount_of(call)) } else { *result }

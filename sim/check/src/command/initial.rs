@@ -1,6 +1,6 @@
-//! Implements `--initial`, with operations that establish the initial state, or by renaming the
-//! initial value to nil. A level that ignores real time could order such an operation late, so it
-//! is used only where real time or the reads themselves put it first.
+//! Implements `--initial`, either by prepending setup operations or by renaming the initial value
+//! to nil. Setup operations are used only if real time or the reads force them to come first.
+//! Otherwise a checker could order them after other operations.
 
 use super::CheckError;
 use crate::Process;
@@ -9,7 +9,7 @@ use crate::format::{Call, Datum, Outcome, Recording};
 use crate::internal::FixedMap;
 use crate::txn::{Transactions, Txn, TxnOp, TxnOutcome, Versions};
 
-/// The name that nil gets where nil stands for the initial value.
+/// The replacement for nil in the file, on keys whose initial value has been renamed to nil.
 const ABSENT: &str = "absent";
 
 /// Returns the writes that set registers to `initial`, which is either a map from keys to values or
@@ -113,9 +113,8 @@ pub(super) fn rebase_registers(setup: &Txn, history: &mut Transactions, versions
     }
 }
 
-/// Makes each read that does not begin with the initial elements of its list an anomaly, by giving
-/// it an element that nobody appended. All other reads order the first transaction, which appends
-/// the initial elements, before them.
+/// Requires every read of a list to start with the list's initial elements. A read that does not
+/// gets an extra element that nobody appended, which the checker reports as an anomaly.
 pub(super) fn require_initial_elements(history: &mut Transactions) {
     let marker = history.values.len() as u32;
     history.values.push(String::from("a beginning other than the initial elements"));

@@ -366,7 +366,7 @@ fn infer_model(recording: &Recording) -> Result<&'static FileModel, CheckError> 
     }
 }
 
-/// Returns true if half of several results are numbers other than the argument, 0 and 1.
+/// Returns true if at least half of the results look like sums: not 0, 1 or the call's argument.
 fn has_sums(calls: &[Call]) -> bool {
     let (mut results, mut sums) = (0, 0);
     for call in calls {

@@ -110,8 +110,8 @@ fn resolve_options(
     Ok(options)
 }
 
-/// Returns a line about an unused field that contradicts the order of the events, or else nothing.
-/// In joined logs the order of the lines means nothing, so there that is an error.
+/// Returns a note if an unused timestamp field contradicts the order of the events, or else `""`.
+/// Fails instead if the file is a concatenation of logs, whose line order is meaningless.
 fn describe_unused_times(transcript: &Transcript) -> Result<String, FormatError> {
     let Some(line) = transcript.unused_time_reversal else { return Ok(String::new()) };
     let problem = "a field that looks like a time decreases, but only `at` and `time` order the \

@@ -109,7 +109,7 @@ pub struct Transcript {
     pub has_final_reads: bool,
     /// Whether the format lets a completion repeat the argument of its invocation.
     pub may_repeat_arguments: bool,
-    /// The first invocation's line at which an unused field such as `timestamp` decreases.
+    /// The line of the first invocation at which an unused field such as `timestamp` decreases.
     pub unused_time_reversal: Option<u64>,
     /// The `info` entries whose value is not the argument, with the calls that they end.
     unknown_completions: Vec<(Call, Datum, u64)>,
@@ -485,7 +485,7 @@ pub(crate) fn check_same_operation(
     key: Option<&Datum>,
     line: u64,
 ) -> Result<(), FormatError> {
-    // A transaction without `f` is read as `txn`, whatever its other entry calls it.
+    // An entry without `f` defaults to `txn`, so it matches any name in its paired entry.
     let is_unnamed =
         [function, &call.function].contains(&"txn") && call.value.first_step().is_some();
     if function != call.function && !is_unnamed {

@@ -7,7 +7,7 @@ use clap::error::{ContextKind, ErrorKind};
 use squall_engine::scenario::error::closest_match;
 use std::ffi::OsString;
 
-/// Returns a whole error message. `args` includes the program name.
+/// Returns a replacement for clap's error message, if any. `args` includes the program name.
 pub(super) fn explain(error: &clap::Error, args: &[OsString]) -> Option<String> {
     let words: Vec<&str> = args.iter().skip(1).filter_map(|it| it.to_str()).collect();
     match error.kind() {

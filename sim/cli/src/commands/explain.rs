@@ -125,7 +125,7 @@ fn format_explanation(
     if !explanation.ingredients.is_empty() || delays.is_none() {
         push_section_title(&mut lines, "needs", paint);
     }
-    // The messages of programs say little, so their faults are listed even without a result.
+    // After a timeout, list untried faults too, since the messages of programs explain little.
     let is_listed = |it: &&Ingredient| {
         it.without != RemovalResult::Untried
             || timed_out && opaque_messages && it.kind == IngredientKind::Fault

@@ -70,7 +70,7 @@ struct Target<'a> {
     plan: Plan,
     event: EventId,
     time: Option<Time>,
-    /// The run as it was recorded, unless the arguments determine the event without it.
+    /// The recorded run, or `None` if no recording was needed to find the event.
     recording: Option<Recording>,
 }
 
@@ -164,7 +164,7 @@ fn find_unrecorded_target<'a>(
         (selected.planner.subject(), selected.planner.plan(seed)?)
     } else if repro_file::is_repro(name) && seed.is_none() && sets.is_empty() {
         let (subject, repro) = repro_file::read(catalogue, name)?;
-        // The repro of a violation may be stale, which only its recording shows.
+        // A repro of a violation must be recorded, to find out whether it is stale.
         if repro.signature.as_deref() != Some(UNDECIDED_SIGNATURE) {
             return Ok(None);
         }

@@ -107,7 +107,7 @@ pub(crate) fn pack(
     Ok(Exit::Fine)
 }
 
-/// Runs `plan` with a trace, and returns `stored` with that run. The violation must be the same.
+/// Records and traces `plan`, and returns an updated copy of `stored`. The violation must match.
 fn record(
     executor: &mut Executor<'_>,
     stored: &StoredRepro,

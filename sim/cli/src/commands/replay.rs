@@ -134,7 +134,7 @@ fn open_run(
     Ok(session.in_background(worker, code.map(|(_, origin)| origin)))
 }
 
-/// Sends `keys`, each when the work before it has ended, and then shows the screen.
+/// Sends `keys`, waiting for background work before each one, and then shows the screen.
 fn show(
     app: &mut dyn App<'_>,
     keys: &[Key],

@@ -326,7 +326,7 @@ pub(crate) fn with_process_console(f: impl FnOnce(&mut Console<'_>) -> u8) -> u8
     exit
 }
 
-/// Returns the host's next date, on which every certificate that exists now has become valid.
+/// Returns tomorrow's date on the host, by which a newly issued certificate is valid.
 #[expect(clippy::disallowed_methods, reason = "`squall new` writes the date into a scenario")]
 pub(crate) fn tomorrow() -> Date {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();

@@ -218,9 +218,9 @@ fn load_compose_project(
     Ok(LoadedScenario { name: path.to_string(), document, origins: project.origins })
 }
 
-/// Looks into the images and mounts of a project. Its errors are reported when it is planned.
+/// Returns true if the project is an Antithesis harness. Errors are left for planning to report.
 fn is_harness(catalogue: &Catalogue, document: &Document) -> bool {
-    // The adjustments in `x-squall` may be valid only for the faults of a harness.
+    // Clear `chaos`, whose overrides in `x-squall` may be valid only with a harness's defaults.
     let mut document = document.clone();
     let subject = document.set("chaos={}").and_then(|()| find_subject(catalogue, &document));
     let typed = subject.and_then(|subject| subject.typed(&document));

@@ -46,7 +46,7 @@ impl Measurement<'_> {
             console.show_progress("");
             store_measurement(path, &repro)?;
         }
-        // The budget is often too small for real programs, and their old build is soon gone.
+        // Real programs often need a longer measurement, which must use the build that still fails.
         if verify::needs_measuring(&repro) && subject.starts_programs() {
             let command = format_measure_command(path, console);
             console.eprint_line(&format!("to verify a fix later, run this before it: {command}"));

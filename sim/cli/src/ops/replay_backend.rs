@@ -53,7 +53,8 @@ impl<'a> ReplayBackend<'a> {
         let mut run = self.load_file(&trace, &mut Vec::new()).ok()?;
         let (path, _) = find_sibling_repro(&trace, &run.recording.header.plan)?;
         if let Ok((subject, stored)) = repro_file::read(self.catalogue, &path) {
-            // This plan has the paths of this host, which a what-if needs.
+            // Use the repro's plan, whose paths are resolved for this host, so that what-ifs can
+            // run.
             run.recording.header.plan = stored.repro.plan;
             run.code = Some((subject, stored.repro.origin));
         }

@@ -219,7 +219,7 @@ pub(crate) fn describe_changes(
     Ok(lines)
 }
 
-/// Names the facts of this host that differ from the recorded ones, if the run does too.
+/// If the run has diverged from its repro, prints how this host differs from the recorded one.
 pub(crate) fn note_host_differences(
     subject: &dyn Subject,
     (path, repro): (&str, &Repro),

@@ -71,7 +71,7 @@ fn format_unresolved_names(totals: &ObservationTotals, paint: OutputStyle) -> Ve
     lines
 }
 
-/// Lists the failed assertions and what followed them, unless the verdict already says it all.
+/// Lists failed assertions and later failures, unless the only failure is the one in the verdict.
 fn format_failures(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> {
     const MAX_FAILURES: usize = 50;
     let failures = &totals.rows.failures;

@@ -614,7 +614,7 @@ fn format_injection(plan: &Plan, injection: &Injection) -> String {
     }
 }
 
-/// Counts the faults of one kind. Next to a count of node crashes, crash faults are called so.
+/// Formats a count of faults. Says "crash fault" if a count of node crashes is also shown.
 pub(crate) fn format_injected_faults(count: u64, kind: &str, has_node_crashes: bool) -> String {
     if has_node_crashes && kind == "crash" {
         format_count(count, "crash fault")

@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 pub struct CrashSurvey {
     /// The nodes whose crash points are recorded.
     pub nodes: Vec<NodeId>,
-    /// Earlier points are left out, and so are those in the calm.
+    /// The time at which recording starts. Crash points in the calm are never recorded.
     pub from: Time,
     /// The largest number of power losses to list at one point.
     pub limit: u32,
 }
 
-/// What a crash prevents.
+/// The step that a node was about to take at a crash point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum CrashSite {
@@ -25,7 +25,7 @@ pub enum CrashSite {
     Sync,
     /// A packet, or a response to a client.
     Send,
-    /// Nothing: the crash comes after the node's last step before the calm.
+    /// No step: the node has taken its last one before the calm.
     End,
 }
 
@@ -39,7 +39,7 @@ pub struct CrashPoint {
     pub step: u64,
     /// The time.
     pub at: Time,
-    /// What the crash prevents.
+    /// The step that the node was about to take.
     pub site: CrashSite,
     /// The number of messages that the node has sent.
     pub sent: u64,

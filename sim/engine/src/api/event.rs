@@ -110,8 +110,8 @@ pub enum EventKind {
     Operate,
 }
 
-/// Begins the note on an event that sends a message which the plan delays. [`Event`] cannot gain a
-/// field, so this note is also how a trace stores that fact.
+/// The prefix of the note that marks the send of a message which the plan delays. [`Event`] cannot
+/// gain a field, so traces also rely on this note.
 pub(crate) const DELAY_NOTE: &str = "network delays ";
 
 impl Event {

@@ -43,7 +43,7 @@ pub struct FaultNotice {
     pub kind: KindSpec,
     /// All nodes that get this notice.
     pub targets: Vec<NodeId>,
-    /// The time until the fault ends at the latest, or `None` if it may never end.
+    /// An upper bound on the fault's remaining duration, or `None` if it may never end.
     pub remaining: Option<Span>,
     /// The seed for all random choices that the machine makes for this notice.
     pub seed: u64,

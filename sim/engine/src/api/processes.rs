@@ -7,8 +7,8 @@ use squall_check::Model;
 
 type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
 
-/// The class of the operations that a healthy cluster may refuse. It must recover only if the
-/// history has no other class, and only failed probes count against it.
+/// The class of operations that even a healthy cluster may refuse. The recovery check ignores this
+/// class if the history has others, and never fails it without probing first.
 #[doc(hidden)]
 pub const REFUSABLE_CLASS: &str = "operation";
 

@@ -19,8 +19,8 @@ pub enum Blame {
     Planner,
 }
 
-/// The unwind payload for a mark or a measure that the protocol does not declare. The kernel finds
-/// that out after the handler has returned, so a panic would name a line of squall.
+/// The unwind payload for an undeclared mark or measure. The kernel detects these after the handler
+/// has returned, so an ordinary panic would point at squall's code.
 pub(crate) struct Undeclared(pub(crate) String);
 
 impl Undeclared {

@@ -330,8 +330,8 @@ impl Core {
         self.last_event
     }
 
-    /// Returns the number of steps at the current time that have produced no event since the last
-    /// one. Informational events are ignored, because a pinned plan omits them.
+    /// Returns the number of steps at the current time since the last event. Informational events
+    /// are ignored, because a pinned plan omits them.
     #[inline]
     pub(super) fn silent_steps(&self) -> i64 {
         let (position, steps) = self.silence;

@@ -53,7 +53,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.run_machine(id, MachineInput::Wake, event);
     }
 
-    /// Passes a fault to a machine. Returns why it has had no effect there, if the machine says so.
+    /// Passes a fault to a machine. If the fault has had no effect there, returns the reason.
     pub(super) fn pass_fault_to_machine(
         &mut self,
         id: NodeId,

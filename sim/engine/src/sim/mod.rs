@@ -401,7 +401,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Scheduled::Storm(alarm) => {
                 let before = self.core.last_event;
                 self.with_storm(|storm, sim| storm.handle_alarm(sim, alarm, sequence));
-                // A pinned plan has other alarms, so this cancels the count in `end_silent_step`.
+                // Undo the count in `end_silent_step`, since alarms differ in a pinned plan.
                 if self.core.last_event == before {
                     self.core.add_silent_steps(-1);
                 }

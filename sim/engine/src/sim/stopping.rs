@@ -32,7 +32,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             if sim.core.last_event >= event && std::mem::take(&mut is_due) {
                 sim.core.now = sim.core.now.max(time.unwrap_or_default());
                 visit(sim);
-                // A limit ends the loop below and those of the extension.
+                // Pretend to hit the event limit, which stops this run and its extension.
                 sim.core.overflow = Some(Overflow::Events);
             }
         };

@@ -56,7 +56,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.storm.pinned_faults()
     }
 
-    /// Describes a trigger's comparison that no view of the run could be tested with.
+    /// Describes a trigger's comparison whose field was always missing or not a number.
     pub(crate) fn comparison_error(&self) -> Option<String> {
         self.storm.comparison_error(&self.core.plan.name)
     }

@@ -84,7 +84,7 @@ impl<P: Protocol> ProtocolSubject<P> {
         let mut teardown = Teardown::after_run(outcome.violation().is_some());
         sim.drop_nodes(outcome.simulated.max(sim.now()), &mut teardown);
         teardown.finish();
-        // A run that stopped early may not have reached the views that have the field.
+        // Only a complete run proves that a trigger's field never appears.
         if outcome.ending == Ending::Passed
             && let Some(message) = sim.comparison_error()
         {

@@ -10,7 +10,7 @@ pub trait DeclaredOperations {
     /// Returns the names of the operations, in the order of their statistics.
     fn names(&self, config: &Value) -> Vec<String>;
 
-    /// Draws the workload settings that `document` leaves open. Returns their keys and values.
+    /// Randomises the workload settings that `document` omits. Returns their keys and values.
     fn vary(
         &self,
         document: &Document,

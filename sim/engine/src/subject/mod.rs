@@ -210,8 +210,8 @@ pub trait Subject: Send + Sync {
         }
     }
 
-    /// Makes the threads of the nodes of `kind` stall, and lists that in `plan.varied`. A value
-    /// that the scenario sets is kept. Returns false if the nodes cannot or must not stall.
+    /// Enables thread stalls on nodes of `kind`, and records the setting in `plan.varied`. Never
+    /// overrides the scenario's value. Returns false if the nodes cannot or must not stall.
     #[doc(hidden)]
     fn enable_stalls(&self, plan: &mut Plan, kind: &str, stalls: Stalls) -> bool {
         self.capabilities().external_processes && search::enable_stalls(plan, kind, stalls)

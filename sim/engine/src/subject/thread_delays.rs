@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct ThreadDelay {
     /// The name of the thread's node.
     pub node: String,
-    /// How often the node has booted, from 1.
+    /// The number of the node's current boot, starting at 1.
     pub boot: u32,
     /// The thread's id on its node.
     pub thread: i32,
@@ -17,9 +17,9 @@ pub struct ThreadDelay {
     pub thread_name: String,
     /// Where the thread was delayed, such as `before write` or `at main.flush`.
     pub place: String,
-    /// How often all threads of the node have come to `place` since the boot, from 1.
+    /// The number of this visit to `place` among all threads since the boot, starting at 1.
     pub nth_in_node: u64,
-    /// How often this thread has come to `place` since the boot, from 1.
+    /// The number of this thread's visit to `place` since the boot, starting at 1.
     pub nth_in_thread: u64,
     /// When the delay began, or `None` if that was before time 0.
     pub at: Option<Time>,
@@ -41,7 +41,7 @@ pub struct ThreadDelay {
 pub struct DelayScript {
     /// The delays that replace the random ones. `None` leaves the run unchanged.
     pub only: Option<Vec<ThreadDelay>>,
-    /// Whether `thread` and `nth_in_thread` locate the delays in `only`, instead of `nth_in_node`.
+    /// Whether delays in `only` match by `thread` and `nth_in_thread`, not by `nth_in_node`.
     pub counts_per_thread: bool,
     /// Whether the reported delays have a thread name and a stack.
     pub has_stacks: bool,

@@ -48,9 +48,9 @@ impl FinishedRun {
         Some(plan)
     }
 
-    /// Derives the run of [`Self::plan_for_next_failure`] from this one, if the next failure is an
-    /// assertion whose reason code `reason_of` knows. Allowing an assertion changes no event. The
-    /// violation keeps the time of the earlier one, which a sweep does not use.
+    /// Computes the result of [`Self::plan_for_next_failure`] without a rerun, since allowing an
+    /// assertion changes no event. The next failure must be an assertion that `reason_of` knows.
+    /// The new violation keeps the time of the old one, which sweeps ignore.
     pub(crate) fn derive_next_failure(
         &self,
         reason_of: &dyn Fn(&str) -> Option<String>,

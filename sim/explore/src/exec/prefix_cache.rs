@@ -51,7 +51,7 @@ impl PrefixCache {
         self.0.state.borrow_mut()
     }
 
-    /// Returns the event up to which later runs will be the same as the next one, if that is known.
+    /// Returns the last event that upcoming runs have in common, if it is known.
     #[must_use]
     pub fn branch_event(&self) -> Option<EventId> {
         self.0.branch_event.get()
@@ -61,7 +61,7 @@ impl PrefixCache {
         self.0.branch_event.set(event);
     }
 
-    /// Records that a run has taken a part of its work from an earlier one.
+    /// Records that a run has reused a cached prefix.
     pub fn record_reuse(&self) {
         self.0.reuses.set(self.reuses() + 1);
     }
@@ -79,7 +79,7 @@ impl Drop for Scope {
     }
 }
 
-/// Calls `attempt`, and repeats it from the beginning if it has failed after using the cache.
+/// Calls `attempt`. If it used the cache and failed, calls it again without the cache.
 pub(crate) fn confirm_failure<T, E>(
     mut attempt: impl FnMut() -> Result<(crate::FinishedRun, T), E>,
 ) -> Result<(crate::FinishedRun, T), E> {

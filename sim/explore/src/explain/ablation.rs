@@ -114,8 +114,8 @@ impl Explainer<'_, '_> {
         candidates
     }
 
-    /// Returns the results for the first of the [removals](Self::removals) of real programs, their
-    /// faults. Listing the other factors takes a run, which may be the last within the time limit.
+    /// For real programs, tries removing each fault. This precedes the other
+    /// [removals](Self::removals), because listing those takes a run that may use up the time.
     fn try_program_faults(&mut self, scope: Scope) -> Vec<RemovalResult> {
         if scope != Scope::Whole || !self.subject.capabilities().expensive_runs {
             return Vec::new();

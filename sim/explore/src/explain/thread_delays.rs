@@ -32,8 +32,8 @@ pub struct NeededDelays {
     pub delays: Vec<ThreadDelay>,
     /// Whether the violation disappears if any one of the remaining delays is removed.
     pub is_minimal: bool,
-    /// The smallest length in nanoseconds that was found to which the remaining random stalls can
-    /// be cut while the run still fails.
+    /// The lowest cap on the remaining random stalls under which the run was seen to fail, in
+    /// nanoseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shortest_stall_ns: Option<u64>,
 }
@@ -64,7 +64,7 @@ pub fn find_needed_delays<'b>(
     if !subject.capabilities().external_processes || !can_delay_threads(plan) || stop() {
         return None;
     }
-    // This run has a watchdog, which those that record the delays lack.
+    // Check under a watchdog that the plan ends, since the recording runs have none.
     let original = run(plan, None).ok()?;
     original.report.outcome.violation()?;
     let symptom = original.symptom()?;
@@ -170,7 +170,7 @@ impl Search<'_, '_> {
                 return true;
             }
             if self.best.len() < before {
-                // The other way of counting needs the numbers from the reduced run.
+                // Record the reduced run, to renumber its delays for the other counting mode.
                 let plan = self.plan_with(self.best.clone(), false);
                 let Some(output) = self.record(&plan) else { return false };
                 self.set_best(output.thread_delays);

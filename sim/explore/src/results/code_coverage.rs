@@ -53,7 +53,7 @@ pub struct Block {
     pub is_skipped: bool,
     /// The number of runs in which the block's count was positive.
     pub runs: u64,
-    /// Whether a count was positive for another reason than calls that had not returned.
+    /// Whether the block certainly ran. Unfinished calls can inflate the counts that LLVM derives.
     pub is_confirmed: bool,
 }
 

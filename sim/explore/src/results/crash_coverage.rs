@@ -100,7 +100,7 @@ impl CrashCounts {
 impl CrashCoverage {
     /// Adds the coverage of another shard.
     pub(crate) fn merge(&mut self, other: &CrashCoverage) {
-        // Each shard lists all points of the base runs, unless it is stopped before that.
+        // Every shard lists the same base points unless it stopped early, so take the maximum.
         if other.first.points > self.first.points {
             self.first = other.first;
         }

@@ -76,7 +76,7 @@ impl Shrinker<'_, '_> {
         self.limit_reached = self.should_stop();
     }
 
-    /// Runs the best plan again, and takes its fingerprint. Returns true if it fails alike.
+    /// Reruns the best plan and records its fingerprint. Returns true if the symptom recurs.
     pub(super) fn confirm_best(&mut self) -> bool {
         let mut events = CausalHistoryReader::default();
         let rerun = (self.run)(&self.best, Some(&mut events));

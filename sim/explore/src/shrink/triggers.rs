@@ -12,7 +12,7 @@ use squall_engine::units::SpanRange;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TriggerCounts {
     Lower,
-    /// Shrinks as the versions without this pass did, whose fingerprints are stored in baselines.
+    /// Keeps `nth`, as older versions did, to reproduce the fingerprints in their baselines.
     Keep,
 }
 

@@ -213,8 +213,8 @@ impl Findings {
         (index == 0).then(|| (group.to_finding(&self.baseline), repro))
     }
 
-    /// Extends the finding's file stem if another failure has it. That takes a hash collision, or
-    /// names from an older sweep that differ only in case.
+    /// Makes the finding's file stem unique. Stems clash only after a hash collision, or if names
+    /// from an older sweep differ only in case.
     fn claim_stem(&mut self, finding: &mut Finding) {
         let key = finding.group_key(None);
         loop {

@@ -18,7 +18,7 @@ use squall_engine::sorted::VecSet;
 use squall_engine::subject::{PlanError, Subject};
 use squall_engine::trace::Reader;
 
-/// How many of the larger runs that shrinking passed through are examined for their last step.
+/// The number of intermediate runs from shrinking whose last step is examined.
 const INTERMEDIATE_RUNS: usize = 12;
 
 /// A run of a failure group after shrinking.
@@ -101,7 +101,7 @@ fn shrink_and_try_unmerged(
             Ok(finished)
         })?;
     if seen.len() > 1 && !known.is_empty() && !shrunk.is_known(known) {
-        // Earlier versions did not merge signatures, so their shrinker kept that of the first run.
+        // Imitate older versions, which shrank only to runs with exactly the original signature.
         let mut first = None;
         let strict =
             shrink_and_look_up(subject, sample, known, limits, counts, &mut |plan, reader| {

@@ -121,7 +121,7 @@ struct GroupDetails {
 type ExaminedSample = (ShrunkSample, Option<Circumstances>);
 
 impl GroupDetails {
-    /// Records the details of `group`, which shows the run `own` of the shrunk runs `all`.
+    /// Records the details of `group`. `own` is its representative among the shrunk runs `all`.
     fn add(&mut self, group: &Finding, own: &ExaminedSample, all: &[Option<ExaminedSample>]) {
         self.obstacles.insert(group.stem.clone(), own.0.obstacles.clone());
         let Some(mut circumstances) = own.1.clone() else { return };
@@ -229,8 +229,8 @@ impl SharedState<'_, '_> {
         lock(&self.shrunk).get(task).is_some_and(|(it, _)| it.shrunk.ended == StopReason::Stopped)
     }
 
-    /// Returns when the task at `index` must end, so that every group that waits for the same turn
-    /// gets an equal share of the remaining time.
+    /// Returns the deadline of the task at `index`. The remaining time is divided equally among the
+    /// tasks that are left in the same round.
     fn deadline_of(&self, index: usize) -> Option<Duration> {
         let (host, turn) = (self.options.outside, self.tasks[index].1);
         let waiting = self.tasks[index..].iter().filter(|task| task.1 == turn).count();
@@ -239,8 +239,8 @@ impl SharedState<'_, '_> {
     }
 }
 
-/// Shrinks queued runs until the queue is empty or the host requests a stop. A retry gives the time
-/// that is left over to the runs whose share was too short.
+/// Shrinks queued runs until the queue is empty or the host requests a stop. With `is_retry`, takes
+/// only the runs that timed out earlier, and sets no deadline per run.
 fn run_shrink_worker(shared: &SharedState<'_, '_>, thread: usize, is_retry: bool) {
     let host = shared.options.outside;
     let mut watchdog = host.watchdog(thread);
@@ -322,7 +322,7 @@ fn split_group(
             let mut group = build_shrunk_group(finding, &samples[index], result, (matching, total));
             if position > 0 {
                 group.finding.stem.push_str(&format!("+{}", result.fingerprints.1));
-                // The samples of a killed sweep are not runs of this one.
+                // Cap the count, because samples resumed from a killed sweep do not count as runs.
                 group.finding.runs = matching.min(finding.runs);
             } else {
                 group.finding.runs = finding.runs.saturating_sub(others);

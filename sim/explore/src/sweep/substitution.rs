@@ -1,4 +1,4 @@
-//! Tests whether the partitions of a failing run only silence nodes, as its crashes could too.
+//! Tests whether a run fails in the same way if its partitions are replaced by crashes.
 //!
 //! No other seed is tried, and the violation and its witnesses must keep their times and nodes.
 //! A mere repetition of the symptom could come from another bug.
@@ -21,15 +21,15 @@ pub(super) type RecordedRun = (FinishedRun, CausalHistoryReader);
 /// The time and the place of each witness, and of the violation.
 type Evidence = Vec<(Time, Option<NodeId>)>;
 
-/// Returns a run with the same violation, in which a crash replaces each partition. A run without
-/// crashes of its own has none, because its bug would then resemble one that needs a restart.
+/// Replaces each partition by a crash, and returns the new run if it has the same violation. Skips
+/// runs without a crash, whose bug could then be confused with one that needs a restart.
 pub(super) fn replace_partitions(
     subject: &dyn Subject,
     original: &RecordedRun,
     record: &mut dyn FnMut(&Plan) -> Option<RecordedRun>,
 ) -> Option<RecordedRun> {
     let (mut plan, outcome) = (original.0.plan.clone(), &original.0.report.outcome);
-    // All violations of a deadline have the same time, whatever their cause.
+    // Missed deadlines are skipped: they occur at the same time regardless of their cause.
     if subject.capabilities().expensive_runs
         || outcome.is_detected_late()
         || plan.faults.iter().all(|fault| fault.crash.is_none())

@@ -23,7 +23,7 @@ pub(super) struct Circumstances {
     equivalent_faults: Option<VecSet<&'static str>>,
     /// The kinds of dropped message. A client's requests and responses all count as `""`.
     losses: VecSet<String>,
-    /// The steps at which the violation showed, in the shrunk run and on the way there.
+    /// The steps at which the violation occurred, in the shrunk run and in intermediate runs.
     last_steps: VecSet<String>,
     /// Whether the violation is detected at a deadline, so that its step is arbitrary.
     is_detected_late: bool,
@@ -78,7 +78,7 @@ impl Circumstances {
     }
 }
 
-/// Returns true if the differences between two shrunk groups say nothing about their cause.
+/// Returns true if two shrunk groups are similar enough to count as one bug.
 fn is_same_bug(
     (one, needs): (&Finding, &Circumstances),
     (other, other_needs): (&Finding, &Circumstances),
@@ -89,7 +89,7 @@ fn is_same_bug(
         return false;
     }
     if one.signature == other.signature {
-        // Shrinking moves freely between failures that it finds at the same step.
+        // The shrinker can turn one failure into another that is detected at the same step.
         return needs.is_detected_late && other_needs.is_detected_late
             || !needs.last_steps.is_disjoint(&other_needs.last_steps);
     }

@@ -85,7 +85,7 @@ pub trait SweepEnvironment: Sync {
     /// Called after each run. Blocks the worker thread until it returns.
     fn ended(&self, _: Task, _: &FinishedRun) {}
 
-    /// Called after a task's plan has been rerun, with the overrides `sets`, for a later failure.
+    /// Called after a plan was rerun to reproduce a later failure. `sets` has the overrides.
     #[doc(hidden)]
     fn rerun_ended(&self, _: Task, _: &FinishedRun, _sets: &[String]) {}
 

@@ -8,9 +8,9 @@ use crate::{Executor, FinishedRun};
 
 /// The cost of setting up a run.
 const SETUP_COST: u64 = 100;
-/// The least budget for Rust nodes.
+/// The minimum measuring budget for Rust nodes.
 const BRIEF_COST: u64 = 200_000;
-/// A budget for fewer runs than this is too unlikely to give a bound.
+/// The fewest runs that are worth measuring. Fewer would rarely yield a bound.
 const RUNS_MIN: u64 = 8;
 /// The first family with this many failures is chosen.
 const SELECTION_FAILURES: u32 = 3;
@@ -18,8 +18,8 @@ const SELECTION_FAILURES: u32 = 3;
 const SELECTION_RUNS_MAX: u32 = 300;
 /// A measurement ends after this many failures. The bound is then at least a fifth of the rate.
 const ESTIMATION_FAILURES: u32 = 10;
-/// With fewer failures than this, a bound can be a fiftieth of the rate, and verifying that much
-/// slower.
+/// The fewest failures that give a useful bound. With fewer, the bound can be 50 times too low,
+/// which makes verification 50 times slower.
 const USEFUL_FAILURES: u32 = 5;
 /// The most variants that recheck a stale repro.
 const RECHECK_RUNS_MAX: u32 = 60;
@@ -113,7 +113,7 @@ fn select_family(
     stop: &dyn Fn() -> bool,
 ) -> Option<Family> {
     let mut all: Vec<Counts> = variants.families.iter().copied().map(Counts::new).collect();
-    // One fresh run can exceed the budget for a small plan, so each family has its own share.
+    // Split the budget by family, since one run of a fresh plan could otherwise use all of it.
     let share = budget / all.len() as u64;
     while !stop() && all.iter().all(|counts| counts.failing < SELECTION_FAILURES) {
         let open = all.iter_mut().filter(|it| it.cost < share && it.runs < SELECTION_RUNS_MAX);

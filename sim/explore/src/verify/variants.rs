@@ -17,7 +17,7 @@ const EXTRA_TIME_MIN: Span = Span::secs(1);
 /// Each moved variant shifts its faults by up to one of these times.
 const SHIFTS: [Span; 3] = [Span::micros(200), Span::millis(2), Span::millis(20)];
 
-/// The use of a variant. Each use has independent seeds.
+/// The purpose for which a variant is run. Each purpose has independent seeds.
 #[derive(Clone, Copy)]
 pub(super) enum Sample {
     Selection,
@@ -169,7 +169,7 @@ impl<'a> Variants<'a> {
         if is_unserved(&run.report) && !is_served_late && applies(Waiver::NoOperations) {
             return Some("no operation succeeded".to_string());
         }
-        // `no-packets` also depends on `checks.sometimes`, so the fresh coverage decides it.
+        // Leave `no-packets` to the coverage of fresh variants, which knows `checks.sometimes`.
         let mut warnings = outcome.oversights.iter();
         let untested = warnings.find(|warning| {
             Severity::of(&warning.reason) == Severity::Vacuous

@@ -1,5 +1,6 @@
-//! The failed assertions of a run. The first that `checks.allow_assertions` omits is the run's
-//! violation, even if the run continues and ends with another.
+//! The failed assertions of a run. The run's violation is the first one that is not in
+//! `checks.allow_assertions`, even if the run continues and fails again. Shrinking stops at that
+//! assertion, and a sweep reruns the plan for each later failure.
 
 use super::failure::FirstFailure;
 use squall::engine::run::{Ending, Outcome};
@@ -16,10 +17,10 @@ pub(crate) struct FailedAssertions {
     /// Whether the run continues after a failure.
     continues: bool,
     first: FirstFailure,
-    /// The event at which `first` would have ended a run that does not continue.
+    /// The event at which `first` was detected, if the run continued past it.
     deferred_at: OnceCell<(EventId, Time)>,
     ids: RefCell<VecSet<String>>,
-    /// The first failure of each of `ids`, in the order of the run.
+    /// The first failure of each assertion in `ids`, in chronological order.
     list: RefCell<Vec<ObservedFailure>>,
 }
 

@@ -61,7 +61,7 @@ struct NodeReports {
     /// Whether a line of `detected_reader` was malformed. It may not have been meant as a record.
     has_skipped_line: bool,
     stray_reader: Reader,
-    /// The id of the first violated assertion in a file that is not known to be an SDK's.
+    /// The id of the first violated assertion found in a file that may not be SDK output.
     stray_violation: Option<String>,
     /// Whether a kill has cut off a record, which shows that its writer buffers.
     has_cut_record: bool,

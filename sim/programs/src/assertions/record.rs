@@ -180,7 +180,7 @@ mod tests {
         assert_eq!(assertion("sometimes", true, true, false).violation(), None);
     }
 
-    /// Parses an `always` assertion, in the Python SDK's format if `space` is a space.
+    /// Parses an `always` assertion. Pass `" "` as `space` to get the Python SDK's format.
     fn parse_always(space: &str, condition: &str, rest: &str) -> Result<Assertion, String> {
         let line = format!(
             r#"{{"antithesis_assert":{space}{{"condition": {condition}, "must_hit": true,

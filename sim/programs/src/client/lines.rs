@@ -16,7 +16,7 @@ pub(crate) trait LineModel: Model + Sized {
     /// Decodes the `ok` field of a response. The error describes the expected value.
     fn decode(operation: &Self::Operation, ok: &Value) -> Result<Self::Answer, &'static str>;
 
-    /// Returns the outcome that the client gets, given that of one attempt.
+    /// Maps the outcome of one attempt to the outcome that is reported to the client.
     fn end_attempt(
         _: &Shared,
         _: &Request<Self>,

@@ -19,8 +19,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::mem::take;
 
-/// The name of the role whose `since` holds the keys that [`Program`] and [`Ready`] lack, and of
-/// the entry of `needs` whose `has` holds `operations`.
+/// The name of the reserved entries that carry added keys. In `roles`, its `since` holds the keys
+/// that [`Program`] and [`Ready`] lack. In `needs`, its `has` holds `operations`.
 const CARRIER: &str = "\0keys";
 
 /// The `[config]` table.
@@ -260,7 +260,7 @@ impl Program {
 
     fn decode(mut self) -> super::Program {
         let mut rest = super::Program::default();
-        // A carrier that a user has overwritten stays a role, whose name deserializing refuses.
+        // A corrupted carrier is left in `roles`, where deserialization rejects its name.
         if let Some(Ok(keys)) = self.roles.get(CARRIER).map(|it| serde_json::from_str(&it.since)) {
             rest = keys;
             self.roles.remove(CARRIER);

@@ -21,11 +21,11 @@ use squall_tracer::ipc::{Input, Response};
 
 const DEFAULT_RECOVERY: Span = Span::secs(60);
 const DEFAULT_TIMEOUT: Span = Span::secs(10);
-/// How long a route may take to work for the first time before the faults begin without it.
+/// The longest time for which faults are postponed until every route has worked once.
 const DISCOVERY: Span = Span::secs(30);
-/// How often a node looks whether the cluster is set up, before its first request.
+/// The interval at which the external client checks whether the cluster's setup has finished.
 const POLL: Span = Span::millis(500);
-/// Ends the wait for a verdict if a node never stops booting.
+/// A cap on the extra wait for a verdict, in case a node reboots forever.
 const MAX_EXTRA_WAIT: Span = Span::secs(600);
 
 /// Returns how long routes and ordinary tests may fail after the faults, or `None` for any time.
@@ -55,7 +55,7 @@ impl ExternalClient {
             }
         };
         for text in plan.checks.requests() {
-            // Checking the plan has reported any error.
+            // Parse errors were already reported when the plan was validated.
             let Ok(declared) = Declared::parse(&text, config, roster) else { continue };
             for node in declared.nodes {
                 add(node, declared.port, declared.request.clone(), Origin::Declared);
@@ -92,7 +92,7 @@ impl ExternalClient {
         !self.routes.is_empty()
     }
 
-    /// Returns true once every route has worked, or has had its time to.
+    /// Returns true once every route in use has worked, or discovery has timed out.
     pub(crate) fn has_discovered(&self, run: &Run) -> bool {
         let is_overdue = self.is_discovery_overdue(run.cluster().elapsed());
         let is_settled = |it: &Route| it.has_worked() || self.is_unused_port(it);
@@ -103,8 +103,8 @@ impl ExternalClient {
         self.started_at.is_some_and(|at| at + DISCOVERY <= now)
     }
 
-    /// Returns true for a closed port, such as a debugger's, if its node or a sidecar serves on
-    /// another.
+    /// Returns true if the route's port is closed while the same service works on another port, as
+    /// with an unused debugger port.
     fn is_unused_port(&self, route: &Route) -> bool {
         let service = |node| self.sidecars.iter().find(|it| it.0 == node).map_or(node, |it| it.1);
         let serves = |it: &Route| service(it.node) == service(route.node) && it.has_worked();

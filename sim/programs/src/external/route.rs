@@ -9,9 +9,9 @@ use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response, T
 use std::ops::Range;
 
 const REQUEST_INTERVAL: Span = Span::millis(500);
-/// A bare connection shows little, and makes some servers fork and log.
+/// The interval between bare connections. It is long, since some servers fork and log for each.
 const CONNECT_INTERVAL: Span = Span::secs(2);
-/// How many requests in a row must work to end an outage, so that a proxy tries its replicas.
+/// The consecutive successes that end an outage. One could miss a bad replica behind a proxy.
 const RECOVERY_REQUESTS: usize = 10;
 /// How many bytes at the start of a response are kept.
 const PREFIX_SIZE: usize = 1024;
@@ -57,11 +57,11 @@ pub(crate) struct Route {
     /// When the next request begins, counted from the first boot. `None` is at once.
     due: Option<Span>,
     attempt: Option<Attempt>,
-    /// The requests from the first that has worked, or all while none has.
+    /// The results of the requests. Those before the first that worked are then discarded.
     pub(crate) samples: Vec<Sample>,
     /// The event at which each of `samples` ended.
     pub(crate) events: Vec<EventId>,
-    /// The end of the faults for which the route has had enough requests for a verdict.
+    /// Set once the route has a verdict, to the end time of the faults that the verdict assumes.
     pub(crate) judged: Option<Time>,
 }
 
@@ -175,8 +175,8 @@ impl Route {
         Some(Ended { sent, status, prefix, is_established: connection.is_established, is_timeout })
     }
 
-    /// Learns the port's protocol from a result. Returns false if that is not the route's. Adds
-    /// the route to try next to `added`.
+    /// Detects the port's protocol from a result. Returns false if this route uses the wrong
+    /// protocol. Appends the next route to try to `added`.
     pub(super) fn identify(
         &mut self,
         ended: &Ended,

@@ -80,7 +80,7 @@ impl<'a> Availability<'a> {
         result
     }
 
-    /// Returns all faults but those of a single node that the route's server has never called.
+    /// Returns the faults that can affect a route, omitting those of nodes that it never reaches.
     fn faults_of(&self, route: &Route) -> std::vec::IntoIter<&Injection> {
         let (nodes, roster) = (self.table.downstream_of(route.node), &self.run.roster);
         let mut faults = Vec::from_iter(&self.faults);
@@ -97,9 +97,9 @@ impl<'a> Availability<'a> {
         matches!(kind, Some(KindSpec::Connection(it)) if it.action == ConnectionAction::Drop)
     }
 
-    /// Returns the fault that began last before the request `index` failed. One that began since
-    /// the previous request comes first, above all one of the server itself. One that only causes
-    /// delays comes last.
+    /// Returns the fault that most likely made the request `index` fail. In order, it prefers
+    /// faults that do more than delay, were still active, began before the request, have just hit
+    /// the server itself, and are closest in time.
     fn preceding_fault(&self, route: &Route, index: usize) -> Option<&Injection> {
         let (previous, failed) = (&route.samples[index.checked_sub(1)?], &route.samples[index]);
         self.faults_of(route).filter(|it| Some(it.at) <= failed.ended).max_by_key(|it| {
@@ -221,7 +221,7 @@ impl<'a> Availability<'a> {
         }
     }
 
-    /// Returns what has been seen to work, for when the run is the control of another.
+    /// Returns the checks that the routes have passed, for use when this is a control run.
     pub(super) fn passed(&self, timeline: &Timeline, limit: Span) -> Vec<Topic> {
         let mut topics = Vec::new();
         for route in self.checked_routes() {
@@ -240,14 +240,14 @@ impl<'a> Availability<'a> {
         self.checked_routes().find(|it| it.judged.is_none()).map(|it| self.name(it))
     }
 
-    /// Returns true if a request has succeeded. Bare connections count only if there is no other.
+    /// Returns true if a request has succeeded. Bare connections count only if all routes are bare.
     pub(super) fn has_success(&self) -> bool {
         let has_requests = self.routes.iter().any(|it| !it.is_bare_connection());
         self.routes.iter().any(|it| it.is_bare_connection() != has_requests && has_succeeded(it))
     }
 
-    /// Returns a route that has never succeeded. If another has, a 4xx is enough for one that the
-    /// user has not named.
+    /// Returns a route that has never succeeded. On an undeclared route, a 4xx counts as a success
+    /// if some other route has succeeded.
     fn find_unserved(&self, config: &Config) -> Option<&Route> {
         let roster = &self.run.roster;
         let is_served = |it: &Route| {
@@ -279,7 +279,7 @@ impl<'a> Availability<'a> {
         Some(format!("`{}` never succeeded ({result}){hint}", self.name(route)))
     }
 
-    /// Warns about a route that tests nothing, unless it only gets a 4xx beside other load.
+    /// Warns about a route that never succeeded. With other load, undeclared routes may get 4xx.
     pub(super) fn warning(&self, config: &Config, has_other_load: bool) -> Option<ProtocolWarning> {
         let is_fine = |it: &Route| it.has_worked() && it.origin != Origin::Declared;
         if has_other_load && self.routes.iter().all(is_fine) {
@@ -291,8 +291,8 @@ impl<'a> Availability<'a> {
     }
 }
 
-/// Returns true if the user has named a route, or if it has only returned server errors. A run
-/// without its success is vacuous.
+/// Returns true if a run is vacuous unless this route succeeds. That applies to declared routes,
+/// and to those that have returned only server errors.
 fn is_required(route: &Route) -> bool {
     let mut errors = route.samples.iter().filter_map(Sample::failure);
     route.origin == Origin::Declared || !route.has_worked() && errors.any(is_http_status)

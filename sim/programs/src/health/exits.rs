@@ -28,7 +28,7 @@ pub(crate) struct Exits {
     ended: VecMap<(bool, NodeId, String, String), (u64, Time)>,
     /// The nodes whose program has run to a successful end.
     pub(crate) completed: VecSet<NodeId>,
-    /// The programs that were ready before they turned out to be jobs, with their last lines.
+    /// The programs that became ready and later exited with 0, with their last lines of output.
     pub(super) late_jobs: Vec<(NodeId, Moment, String)>,
 }
 
@@ -103,7 +103,7 @@ impl Exits {
         roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
     }
 
-    /// Returns the first unexplained exit of `node`, a verb phrase for all, and their count.
+    /// Summarises the unexplained exits of `node`: (first moment, verb phrase, count).
     fn describe(&self, node: NodeId, timeline: &Timeline) -> Option<(Moment, String, usize)> {
         let mut exits = self.unexpected.iter().filter(|(Moment { at, .. }, exit)| {
             exit.node == node

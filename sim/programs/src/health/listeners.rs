@@ -57,7 +57,7 @@ pub(super) struct PortCheck<'a> {
     pub(super) config: &'a Config,
     /// Whether no fault is active and no node is missing, so that reads must succeed.
     pub(super) is_calm: bool,
-    /// How long a declared port may take before that is a violation, if it can be one.
+    /// The time within which a declared port must respond. With `None`, it causes no violation.
     pub(super) timeout: Option<Span>,
 }
 
@@ -151,7 +151,7 @@ impl PortCheck<'_> {
         Ok(warning)
     }
 
-    /// Returns the last successful read of a built-in client, if that must succeed again.
+    /// Encodes a built-in client's last successful read as a probe, if the cluster is healthy.
     fn read(&self, epilogue: &Epilogue<'_>) -> Option<Vec<u8>> {
         let read = epilogue.run.health().listeners.last_read?;
         if self.is_calm { client::for_kind(self.config.client)?.encode(&read) } else { None }

@@ -130,8 +130,8 @@ impl Health {
     }
 }
 
-/// Returns the nodes of which one must serve in place of `node`. If its kind has roles, `node` may
-/// be a standby.
+/// Returns the nodes that may serve for `node`. If its kind has roles, these are all nodes of the
+/// kind, because `node` may be a standby. Otherwise it is only `node`.
 fn replicas_of(node: NodeId, config: &Config, roster: &Roster) -> Vec<NodeId> {
     let kind = kind_of(node, roster);
     let has_roles = config.programs.get(kind).is_some_and(|it| !it.roles.is_empty());
@@ -272,7 +272,7 @@ fn check_servers(
     Ok(warnings)
 }
 
-/// Warns about a server that listens only on loopback, also in a violation that this explains.
+/// Warns about a server that listens only on loopback, and adds that to availability violations.
 fn diagnose_loopback(
     health: &Health,
     roster: &Roster,

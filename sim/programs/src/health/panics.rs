@@ -120,8 +120,8 @@ impl Panics {
         });
     }
 
-    /// Forgets the panics that have just made the program of `node` fail, or with `of_commands`,
-    /// one of its other commands.
+    /// Discards the recent panics of `node` that were fatal. `of_commands` selects the panics of
+    /// its other commands instead of those of its program.
     pub(crate) fn discard_recent(&mut self, node: NodeId, of_commands: bool) {
         let now = Moment::now().at;
         self.seen.retain(|panic| {

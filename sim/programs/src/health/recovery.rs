@@ -25,7 +25,7 @@ struct RouteKey<'t> {
     is_internal: bool,
     kind: &'t str,
     port: u16,
-    /// [`Route::Connect`] stands for the port, on which any response shows that connections work.
+    /// The route. [`Route::Connect`] represents the whole port, and succeeds with any response.
     route: &'t Route,
 }
 
@@ -63,7 +63,7 @@ impl History<'_> {
     }
 }
 
-/// What the routes still need of the drivers, in ascending order of duration.
+/// Why the drivers must keep sending requests. Later variants need them for longer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Demand {
     #[default]
@@ -80,7 +80,7 @@ impl ResponseLimits {
         Some(ResponseLimits { responds_within: plan.checks.responds_within()?, recovers_within })
     }
 
-    /// Returns how long after the faults a failing route needs requests for a verdict.
+    /// Returns how long after the faults a failing route must be observed before it is judged.
     pub(crate) fn total(self) -> Span {
         self.recovers_within.unwrap_or(DEFAULT_RECOVERY) + self.responds_within
     }
@@ -113,7 +113,7 @@ impl ResponseLimits {
             unchecked =
                 Some("no request that it covers succeeded; squall does not decode TLS".to_string());
         }
-        // A named route says more than the connections to its port, which sort before it.
+        // Go in reverse order, to report a named route rather than just its port.
         while let Some((key, mut history)) = histories.pop() {
             if !history.works_since(faults_end) {
                 self.repeat_get(epilogue, key, &mut history, due);
@@ -167,7 +167,7 @@ impl ResponseLimits {
         }
     }
 
-    /// Returns the reason code and a verb phrase if a route that had to work from `due` on did not.
+    /// Checks a route's requests from `due` on. On failure, returns a reason code and verb phrase.
     fn judge(
         self,
         history: &History<'_>,

@@ -10,7 +10,7 @@ use squall::engine::run::Outcome;
 use squall::engine::scenario::Waiver;
 use squall::prelude::*;
 
-/// Something that can work in a run.
+/// A check whose result is compared between a run and its control.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Topic {
     /// A route of the external client has no lasting outage.
@@ -39,7 +39,7 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    /// Also returns the name of a route or a test that has no verdict.
+    /// Collects a run's findings, and the name of a route or test that has no verdict, if any.
     pub(super) fn collect(
         run: &Run,
         (plan, config): (&Plan, &Config),
@@ -121,7 +121,7 @@ impl Suspect {
         self.failure.apply(outcome);
     }
 
-    /// Warns about a failure that the control has too. A job that ends there too has not failed.
+    /// Warns about a failure that also occurs without faults, unless it is just a job's exit.
     pub(crate) fn dismiss(self, outcome: &mut Outcome) {
         if !matches!(self.topic, Topic::Service(_)) {
             let sentence = format!("{}; the run fails without faults too", self.summary);

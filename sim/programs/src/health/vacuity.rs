@@ -81,8 +81,8 @@ fn describe_failed_load(run: &Run, config: &Config, table: &Table) -> Option<Str
     }
 }
 
-/// Returns true if a run has checked more than that its programs keep running. Programs that have
-/// all run to their end are checked by their exit status, and so is a single one without a port.
+/// Returns true if a run has checked more than that its programs stay up. Exit statuses count as a
+/// check if all programs have finished, or if only one remains and there are no ports.
 fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
     let mut patterns = config.programs.values().flat_map(|program| &program.fail_on);
     let has_assertions = outcome.standings.iter().any(|status| {

@@ -103,8 +103,8 @@ pub(crate) fn run_command(
     Ok(())
 }
 
-/// Returns the absolute path of a host file that `word` names as a scenario would: relative to the
-/// working directory, or as one of the scenario's commands does.
+/// Resolves a relative `word` to a host file. Tries the working directory first, and then the paths
+/// in the scenario's commands that end with `word`.
 fn find_scenario_file(word: &str, program: &Program, config: &Config, run: &Run) -> Option<String> {
     let path = Path::new(word);
     if path.is_absolute() || program.provides(word) {

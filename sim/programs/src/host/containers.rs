@@ -13,7 +13,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 pub(crate) struct Containers {
     mounts: Vec<Resolved>,
-    /// The settings of each existing container, and the fault that ends or has ended its boot.
+    /// The settings of each existing container, and how its current or last boot is shut down.
     existing: VecMap<NodeId, (Program, Shutdown)>,
     groups: Vec<Group>,
     /// The number of times that a port of a group has got a new owner.

@@ -13,7 +13,7 @@ use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Request, Response, SyncId};
 
-/// What the run has begun on one machine, and has not finished.
+/// The syncs, client connections and faults that are still in progress on one machine.
 #[derive(Default)]
 pub(crate) struct Unfinished {
     syncs: VecSet<SyncId>,

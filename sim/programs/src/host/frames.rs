@@ -68,8 +68,8 @@ pub(super) fn fold_recursion(mut frames: &[String]) -> Vec<String> {
     folded
 }
 
-/// Formats the program's frames, and each frame of the runtime that one of them has called. Of a
-/// stack without such frames, it formats the innermost one.
+/// Formats the program's own frames, and the runtime frames that they call directly. If the whole
+/// stack is in the runtime, formats only its innermost frame.
 pub(super) fn abridge(stack: &[Frame]) -> Vec<String> {
     let is_own = |index: usize| stack.get(index).is_some_and(|frame| !is_runtime(frame));
     let listed = (0..stack.len()).filter(|index| is_own(*index) || is_own(index + 1));

@@ -62,7 +62,7 @@ pub(crate) struct Machine {
     pub(crate) rare_sites: Option<RareSites>,
     /// The command that is the node's program, if that was running at the latest machine input.
     pub(super) program_job: Option<JobId>,
-    /// The faults that began or ended before the first boot. They follow it in the first request.
+    /// The fault inputs from before the first boot, which are sent right after that boot.
     early_faults: Vec<Input>,
     /// The active faults of files and syscalls that have had an effect.
     pub(super) effective_faults: Vec<u32>,

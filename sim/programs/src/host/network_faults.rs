@@ -19,8 +19,8 @@ use std::net::Ipv4Addr;
 pub(crate) struct NetworkFaults {
     /// The faults by their index in the plan, each with how often it has had an effect.
     active: VecMap<u32, (Active, u32)>,
-    /// The version of the run's addresses in the tracer's rules, or `None` if the rules are
-    /// outdated for another reason.
+    /// The version of the address table that the tracer last received, or `None` if its rules must
+    /// be resent in any case.
     version: Option<u32>,
     /// Descriptions of effects, for the node's next event.
     pub(crate) notes: Vec<String>,
@@ -28,7 +28,7 @@ pub(crate) struct NetworkFaults {
 
 enum Active {
     Connection(Connection),
-    /// With `stale`, the fault holds the name server's records from its beginning.
+    /// A DNS fault. With `stale`, it includes the records as they were when it began.
     Dns(Dns, Option<String>),
 }
 
@@ -89,7 +89,7 @@ pub(super) fn apply_address(
     activity
 }
 
-/// Begins or ends a fault that lasts. `unused` is the reason if it ends without an effect.
+/// Begins or ends a fault with a duration. `unused` is the reason to report if it had no effect.
 fn toggle(
     machine: &mut Machine,
     run: &Run,

@@ -10,7 +10,7 @@ use squall_tracer::{Error, Reuse, Tracer};
 use std::rc::Rc;
 
 const MEMORY_VARIABLE: &str = "SQUALL_SNAPSHOT_MEMORY";
-/// Plans with and without a power loss have different settings, and often alternate.
+/// One tracer for plans with power losses and one for those without, whose settings differ.
 const TRACERS_MAX: usize = 2;
 
 /// The state of a [`PrefixCache`].

@@ -19,7 +19,7 @@ pub(crate) struct UnmetNeeds {
     containers: VecSet<NodeId>,
     /// How often each node has looked up each name that does not exist.
     unresolved: VecMap<(NodeId, String), u64>,
-    /// The newest certificate that was read too early: when it becomes valid, its node and path.
+    /// The newest certificate that was not yet valid when read: (start of validity, node, path).
     certificate: Option<(i64, NodeId, String)>,
 }
 

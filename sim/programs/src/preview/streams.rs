@@ -37,7 +37,7 @@ impl Labels {
     /// Describes the payload of the message's packet at `index`.
     pub(crate) fn describe(&self, index: usize, packet: &Packet) -> String {
         match self.0.iter().find(|(labelled, _)| *labelled == index) {
-            // Baselines store a hash of the plain text's first word, so that is not a decoded body.
+            // Show decoded bodies only to people: baselines hash the plain text's first word.
             Some((_, (label, is_framed))) if *is_framed || is_for_people() => label.to_string(),
             _ => super::describe(packet.payload()),
         }

@@ -24,7 +24,7 @@ pub(crate) struct Survivor {
 }
 
 impl Process {
-    /// Keeps the program for the epilogue, which takes it if its machine is still up.
+    /// Passes a running, ready program's supervisor to the epilogue.
     pub(crate) fn hand_over(&mut self) {
         if matches!(self.state, State::Running)
             && self.is_running()

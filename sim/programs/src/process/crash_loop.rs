@@ -71,7 +71,7 @@ impl CrashLoop {
         }
     }
 
-    /// Returns true if the run must go on until the program either stays up or is given up.
+    /// Returns true if the program may be in a crash loop, so the run must continue to find out.
     pub(super) fn is_suspected(&self) -> bool {
         !self.is_recycled && self.streak.as_ref().is_some_and(|streak| streak.exits > 1)
     }

@@ -9,12 +9,12 @@ use squall::prelude::{NodeId, Span};
 use squall_tracer::ipc::{Input, Response};
 
 pub(super) enum FinalHealth {
-    /// The check has yet to begin. It may then take this long to pass.
+    /// The check has not begun. The value is its timeout.
     Pending(Span),
     /// Like `Pending`, but the check begins at once.
     Due(Span),
     Probing(Box<Readiness>),
-    /// The check has passed, or there is no ready program that has one.
+    /// The check has passed, or the program is not ready or has no probe.
     Idle,
 }
 
@@ -29,7 +29,7 @@ impl FinalHealth {
         }
     }
 
-    /// Schedules the probe of a program, unless the run itself has repeated it.
+    /// Schedules the readiness probe, except for container health checks, which ran earlier.
     pub(super) fn request_in_epilogue(&mut self, program: &Program, timeout: Span) {
         let is_due = |it: &Ready| it.http.is_some() || it.command.is_some() && !program.has_image();
         if program.ready.as_ref().is_some_and(is_due) && program.healthcheck != Some(false) {

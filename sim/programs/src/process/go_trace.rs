@@ -26,7 +26,7 @@ impl GoTrace {
             return;
         }
         if function == "panic" {
-            // The frames so far are those of a deferred function that has panicked again.
+            // Discard the frames so far, which belong to a second panic in a deferred function.
             self.function = None;
         } else if self.function.is_none() && !is_standard(function) {
             self.function = Some(function.to_string());

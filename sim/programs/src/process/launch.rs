@@ -16,7 +16,7 @@ const DEFAULT_MAX_STALL: Span = Span::millis(2);
 /// All sites of a starting program are rare, and their stalls must not use up `ready.within`.
 const STARTUP_MAX_STALL: Span = Span::micros(1);
 
-/// A stalled thread keeps its processor of Go's runtime, so the other goroutines need more.
+/// Extra CPUs let other goroutines run while a stalled thread holds one of Go's processors (P).
 const CPUS_WITH_SYNC_STALLS: u32 = 8;
 
 /// Builds a tracer command from `words` and the environment of `program`, with placeholders
@@ -93,8 +93,8 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     boot
 }
 
-/// Returns the time that `limits.stall` adds to a command with as many syscalls as the start of a
-/// large server. No default timeout is shorter, or squall would blame a program for those stalls.
+/// Estimates the time that `limits.stall` adds to the start-up of a large server. Default timeouts
+/// are at least this long, so that stalls alone do not make a program fail.
 pub(crate) fn stall_allowance(program: &Program) -> Span {
     const SYSCALLS: u64 = 200_000;
     // A thread can stall before and after a syscall, for a quarter of `max_stall` on average.

@@ -94,8 +94,8 @@ pub(crate) struct Process {
     handshake: Option<Deadline>,
     /// The drivers and final checks that have failed.
     failed_commands: Vec<(CommandPurpose, PropertyFailure)>,
-    /// What the log said about the latest lost or crashed process, for when that exit ends the
-    /// program only after a delay.
+    /// The log output at the latest exit of a server or crash of a process. It is quoted if that
+    /// exit later ends the program.
     server_exit: Option<report::ExitOutput>,
     /// The description of the first response that a client could not parse, and whether it looks
     /// like a mistake in the scenario.
@@ -221,8 +221,8 @@ impl Process {
             self.supervisor.events = earlier.events;
         }
         if self.run.has_change_steps && self.restarts > 0 {
-            // The first step after a crash has the number of the step that the crash prevented, so
-            // no other fault can name it.
+            // Add a dummy step. The first step after a crash reuses the number of the prevented
+            // step, so no other fault could target it.
             mark_step(cx);
         }
         self.run.machine(self.id).boot(cx.now(), cx.random());

@@ -5,7 +5,7 @@ use squall_tracer::ipc::{ProcessEvent, ProcessExit};
 
 pub(super) struct EndedProcess {
     pub(super) process: ProcessExit,
-    /// When a crashed process must have been replaced. Other exits only cause a warning.
+    /// The deadline for replacing a crashed process. `None` for other exits, which only warn.
     pub(super) deadline: Option<Deadline>,
 }
 
@@ -26,7 +26,7 @@ impl Replacements {
             {
                 process.executable
             }
-            // A process that has ended before another binds a port was not the last server.
+            // A new server has bound a port, so stop waiting for all but crashed processes.
             ProcessEvent::Bound(_) => {
                 return self.awaited.retain(|it| it.deadline.is_some());
             }

@@ -165,8 +165,8 @@ impl Server {
         exit.is_crash().then_some(Change::Crashed(exit))
     }
 
-    /// Returns true if a main process has ended or another has failed in a ready program, and no
-    /// port shows whether it was the server.
+    /// Returns true if an ended process may have been the server, and no port can settle that. Only
+    /// main processes and failed ones qualify.
     fn may_have_served(&self, process: &ProcessExit, now: Now) -> bool {
         let has_run = process.lifetime > 0 && self.ready_at.is_some_and(|at| at < now.monotonic);
         self.ports.is_empty()
@@ -175,7 +175,7 @@ impl Server {
             && (has_run || !process.ports.is_empty())
     }
 
-    /// Returns the warning, as a verb phrase, that is due if the program's run stops now.
+    /// Returns a warning's code and verb phrase if an ended process has not been replaced yet.
     pub(super) fn describe_missing(&self) -> Option<(Waiver, String)> {
         let describe =
             |it: &ProcessExit| format!("`{}`, which {}", it.name, describe_exit(&it.status));

@@ -92,7 +92,7 @@ pub(crate) struct Supervisor {
     /// The readiness check. It is created when the program starts, and dropped once the program is
     /// ready.
     readiness: Option<Readiness>,
-    /// The monotonic time after which only `limits.stall` excuses the first start.
+    /// If the first start finishes after this monotonic time, the run warns about `limits.stall`.
     late_start: Option<u64>,
     pub(super) final_health: FinalHealth,
     /// The value of [`Now::fault_time`] at the latest response.
@@ -234,7 +234,7 @@ impl Supervisor {
         if self.is_running() && self.job.exceeds_output_limit() {
             self.fail(run, "ended", describe_overflow());
         } else if let Some(status) = self.job.exit_status(seen).filter(|_| self.is_running()) {
-            // The failure of a first process has no event of its own.
+            // Count the failure here, since a job's first process has no separate exit event.
             if *status != ExitStatus::Code(0) && !self.is_halting {
                 let name = self.config.command[0].rsplit('/').next().unwrap_or_default();
                 run.health().exits.count(self.node, name, status);

@@ -92,7 +92,7 @@ pub(crate) struct Connection {
     pub(crate) is_established: bool,
     has_requests: bool,
     protocol: Protocol,
-    /// The previews that belong to the next step of each [`Side`].
+    /// For each [`Side`], the preview to attach to its next decoded event.
     texts: [String; 2],
     /// The exchanges whose responses have not ended, oldest first.
     pub(super) pending: VecDeque<Exchange>,
@@ -198,7 +198,7 @@ impl Connection {
         }
     }
 
-    /// Ends all exchanges but an undecoded one, which may be a message that needs no response.
+    /// Aborts the pending exchanges, unless they are undecoded and so may need no response.
     pub(crate) fn close(&mut self, end: TapEnd, now: Time) {
         if !self.has_requests {
             if self.is_established && !self.protocol.awaits_handshake() {

@@ -82,7 +82,7 @@ pub(crate) struct StaleAddress {
 pub(crate) struct Requests {
     /// The latest attempt of each client to connect to a former address.
     pub(crate) stale_addresses: VecMap<NodeId, StaleAddress>,
-    /// The commands whose requests are followed. Those of probes, `init` and the setup are not.
+    /// The commands whose requests are tracked, which excludes probes, `init` and setup commands.
     pub(crate) sources: VecMap<JobId, Source>,
     /// The open connections, by node and socket.
     connections: VecMap<(NodeId, u64), (Peers, Connection)>,

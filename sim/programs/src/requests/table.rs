@@ -10,7 +10,7 @@ use squall::sorted::{VecMap, VecSet};
 use std::net::Ipv4Addr;
 
 const SEPARATORS: [char; 4] = ['/', '?', '=', '&'];
-/// How many routes a port has before further paths share one route for each method.
+/// The maximum number of routes per port. Further paths share one route per method.
 const MAX_ROUTES: usize = 200;
 
 /// The kind of command that sends a request.

@@ -9,7 +9,7 @@ use squall::logs::{self, Level};
 use squall::prelude::Time;
 
 const MAX_CHARS: usize = 200;
-/// The packets of a longer exchange, such as a stream, keep rows of their own.
+/// The maximum number of events folded into one request. Further packets keep their own rows.
 const MAX_EVENTS: usize = 16;
 
 /// What has been sent and received of an exchange. It stays empty if the run has no reader.

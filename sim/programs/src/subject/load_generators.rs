@@ -11,7 +11,7 @@ fn may_be_job(program: &Program) -> bool {
     program.ready.as_ref().is_some_and(|ready| ready.completes && ready.settles.is_some())
 }
 
-/// Spares the kinds that only run ordinary tests. Returns true if [`spare_observed`] may find more.
+/// Adds test-only kinds to `budget.spare`. Returns true if [`spare_observed`] may find more.
 pub(super) fn spare_declared(scenario: &mut Scenario, config: &Config) -> bool {
     if scenario.budget.down.is_some() {
         return false;

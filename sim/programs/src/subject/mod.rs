@@ -394,7 +394,7 @@ fn start_run<P: ProgramProtocol>(
     Ok(StartedRun { plan, config, programs, run })
 }
 
-/// Returns the configuration of a [`SplitPlan`], and those that its restarts lead to.
+/// Returns the initial configuration of a [`SplitPlan`], and the one after each restart fault.
 fn all_configs<P: ProgramProtocol>(plan: &Plan) -> Vec<Config> {
     let restarts = plan.faults.iter().filter_map(|fault| fault.restart.as_ref());
     let overridden = restarts.map(|restart| merge_config(&plan.config, &restart.config));

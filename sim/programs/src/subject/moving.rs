@@ -27,7 +27,7 @@ pub(super) struct RecordedHost {
     #[serde(skip_serializing_if = "Option::is_none")]
     architecture: Option<String>,
     facts: BTreeMap<String, String>,
-    /// Whether the plan names no program, script, copy, mount or image by a path of its host.
+    /// Whether the paths of all programs, scripts, copies, mounts and images are host-independent.
     relative_paths: bool,
     /// The project, if the scenario has spelled out its absolute path.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -53,7 +53,7 @@ fn current_facts(config: &Value) -> BTreeMap<String, String> {
 pub(super) fn record_host(config: &mut Value) {
     let directory = project::directory().display().to_string();
     let text = without_records(config);
-    // A path such as `/srv`, or any path in a container, can be the node's own.
+    // Ignore top-level paths such as `/srv`, and containers: there the path may be the node's.
     let is_named = directory.matches('/').count() > 1
         && !has_images(config).contains(&true)
         && replace_directory(&text, &directory, "") != text;
@@ -136,8 +136,8 @@ fn set_source(repro: &mut ReproParts<'_>, source: Option<&Path>) {
     }
 }
 
-/// Finds the project if the working directory has none of its `files`: a directory above that, or
-/// one that contains the repro.
+/// Searches the ancestors of the working directory and of the repro for the project's `files`.
+/// Returns `None` if the working directory has any of them.
 fn find_project(files: &[String], repro: &Path) -> Option<PathBuf> {
     if files.is_empty() || files.iter().any(|file| file != PLACE && exists(file)) {
         return None;
@@ -162,7 +162,7 @@ fn find_old_project(files: &[String]) -> Option<&str> {
     candidates.into_iter().rfind(has_all)
 }
 
-/// Makes the absolute paths of a repro's `files` lead to the project. Returns a note for people.
+/// Rewrites a repro's absolute paths to point into this project. Returns a note for the user.
 fn move_absolute_paths(repro: &mut ReproParts<'_>, files: &[String]) -> Option<String> {
     let here = project::directory().display().to_string();
     let recorded = RecordedHost::deserialize(&repro.plan.config[HOST_KEY]).ok();
@@ -178,7 +178,7 @@ fn move_absolute_paths(repro: &mut ReproParts<'_>, files: &[String]) -> Option<S
         repro.sets.iter_mut().chain([&mut *repro.text]).for_each(|text| *text = edit(text));
         return Some(moved(old));
     }
-    // Only the source of a mount can be the project itself.
+    // A path with a plain checksum is an input rather than the old project directory.
     let checksums = repro.plan.config[CHECKSUMS_KEY].clone();
     let is_directory = |old: &&str| checksums.get(old).is_none();
     let missing: Vec<String> = files.iter().filter(|it| !exists(it)).cloned().collect();

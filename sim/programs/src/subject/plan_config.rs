@@ -30,7 +30,7 @@ pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
 /// Set if generated faults spare the services that turn out to be load generators.
 pub(super) const SPARES_LOAD_KEY: &str = "spares_load";
 pub(super) const STRACE_KEY: &str = "strace";
-/// Set if what containers write before time 0 is durable. Plans of earlier releases lack this key.
+/// Set if the writes of containers before time 0 are durable. Older plans lack this key.
 const DURABLE_START_KEY: &str = "durable_start";
 /// The exhaustive search sets this key.
 const CHANGE_STEPS_KEY: &str = "change_steps";

@@ -168,7 +168,7 @@ impl Operation {
 }
 
 impl Answer {
-    /// Returns the name of the declared operation that has this result.
+    /// If this is the result of a declared operation, returns that operation's name.
     pub(crate) fn name(&self) -> Option<&str> {
         if let Answer::Declared(result) = self { Some(&result.name) } else { None }
     }
@@ -231,7 +231,7 @@ impl Model for WorkloadModel {
     }
 
     fn weight(state: &State) -> u64 {
-        // Counting `service` would change the checker budget that stored plans need.
+        // Exclude `service`, so that stored plans use the same checker budget as before.
         let size = size_of::<State>() - size_of_val(&state.service);
         state.weight() + size as u64 / 100
     }

@@ -24,7 +24,7 @@ const MAX_BARS: usize = 40;
 struct LaneSpacing {
     /// The distance between two lanes, in pixels.
     pitch: usize,
-    /// The number of header rows. Names that are wider than a lane take turns in the rows.
+    /// The number of header rows. Names that are wider than a lane are staggered across them.
     label_rows: usize,
 }
 

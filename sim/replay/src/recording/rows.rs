@@ -67,7 +67,7 @@ impl Recording {
         if names.is_empty() { "storm".to_string() } else { names.join(arrow) }
     }
 
-    /// Returns true if only the output of an event is of interest, and not what has led to it.
+    /// Returns true if an event's row shows only its log output, because its input is noise.
     fn hides_input(&self, event: &Event) -> bool {
         self.folding().fold(event.id) == Fold::Noise
             && self.folding().requests(event.id).is_empty()

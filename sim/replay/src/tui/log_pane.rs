@@ -96,7 +96,7 @@ impl LogFilter {
         let mut previous = VecMap::<NodeId, usize>::new();
         let mut faults = recording.fault_events().iter().peekable();
         for (index, line) in lines.iter().enumerate().take_while(|_| !job::is_cancelled()) {
-            // The same line after a fault or a restart is news.
+            // Do not collapse repeated lines across a fault or a restart.
             while faults.next_if(|fault| **fault <= line.event).is_some() {
                 previous.clear();
             }

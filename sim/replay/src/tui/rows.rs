@@ -30,7 +30,7 @@ impl RowFilter {
         RowFilter { query, keep: view.keep, story_events, is_story: view.story, is_unfolded }
     }
 
-    /// Makes the settings match these rows again, after the scan for others was cancelled.
+    /// Resets the view to this filter, after the scan for a new filter was cancelled.
     pub(crate) fn restore(&self, view: &mut View, panes: &mut Panes) {
         (view.filter, view.keep, view.story) = (self.query.clone(), self.keep, self.is_story);
         panes.is_unfolded = self.is_unfolded;

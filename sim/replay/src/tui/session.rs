@@ -173,7 +173,7 @@ impl<'a> Session<'a> {
         }
         let ((recording, view, panes), mut deferred) = (self.parts_mut(), None);
         let outcome = apply_key(recording, view, key, page, &mut deferred);
-        // The user has not asked for the outline, so it must not narrow a search or a filter.
+        // The outline is only a default view, so leave it when the user searches or filters.
         let is_query = matches!(view.input, Some((Prompt::Search | Prompt::Filter, _)));
         if panes.is_outline && (is_query || view.keep.is_some()) {
             view.story = false;

@@ -240,7 +240,7 @@ pub(crate) struct Panes {
     pub(crate) is_outline: bool,
     /// Whether every packet of real programs has a row.
     pub(crate) is_unfolded: bool,
-    /// How often the time span of the timeline is halved.
+    /// The zoom level of the timeline. Each level halves the visible time span.
     pub(crate) zoom: u32,
     pub(crate) logs: Option<LogPane>,
 }

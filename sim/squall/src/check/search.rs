@@ -91,7 +91,7 @@ impl Check {
         })?;
         for path in prepared.regressions.load_repros()? {
             let repro = ReproFile::read(&path, &path.to_string_lossy())?.validate(self.subject)?;
-            // A fix may keep a fault of the repro from firing. The search tests such a fix.
+            // Allow a stale repro: a fix may stop its faults from firing, and the search follows.
             let check = self.clone().repro(path).allow(STALE_REPRO);
             ReproCheck { check: &check, repro }.holds()?;
         }
@@ -134,7 +134,7 @@ enum Stop {
     Nondeterministic(Failure),
 }
 
-/// Compares each run with what the test expects, and stops the search at the first that decides it.
+/// Checks each run against the test's expectation, and stops the search once the result is known.
 pub(super) struct Host<'a> {
     prepared: &'a PreparedCheck,
     property: Option<&'a str>,

@@ -34,7 +34,7 @@ const MONOTONIC: usize = 2;
 const MICROSECONDS: usize = 4;
 const BUDGET: usize = 5;
 const CPU: usize = 6;
-/// The nanoseconds that each `clock_gettime` takes, and their sum that the clocks still lack.
+/// The cost of one `clock_gettime` in nanoseconds. The next word sums the cost not yet charged.
 const READ_COST: usize = 7;
 const READ_TIME: usize = 8;
 /// The last value of Arm's counter that a program has read.
@@ -113,7 +113,7 @@ impl ClockPage {
         words[MICROSECONDS].store((wall % SECOND / 1000) as i64, Relaxed);
     }
 
-    /// Returns `ticks`, or more if that is needed to exceed the previous result.
+    /// Returns `ticks`, raised if necessary so that the counter strictly increases.
     #[cfg(target_arch = "aarch64")]
     pub(super) fn advance_counter(&self, ticks: u64) -> u64 {
         let next = self.words()[COUNTER].load(Relaxed).saturating_add(1).max(ticks as i64);

@@ -15,12 +15,12 @@ use std::time::{Duration, Instant};
 const ROOT: usize = 0;
 /// Each snapshot also takes threads, descriptors and mounts.
 const SNAPSHOTS_MAX: usize = 48;
-/// The tree may take one part in this many of the memory.
+/// The tree of requests may use `1 / TREE_SHARE` of the memory limit.
 const TREE_SHARE: u64 = 8;
-/// The time for copying a small node, which is also assumed until one has been measured.
+/// The time to copy a small node. It is also the estimate until a copy has been timed.
 const COPY_TIME_MIN: Duration = Duration::from_millis(15);
-/// Repeated requests are worth a snapshot once they have taken this many times as long as a copy,
-/// where runs are known to differ and elsewhere.
+/// At a known branch point, a snapshot is taken if repeating the requests costs this many times as
+/// much as a copy. The next factor applies elsewhere.
 const BRANCH_FACTOR: u32 = 2;
 const PATH_FACTOR: u32 = 8;
 
@@ -28,9 +28,9 @@ const PATH_FACTOR: u32 = 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reuse {
-    /// It can.
+    /// The tracer can serve another run.
     Possible,
-    /// It has failed or is full, but a new one will do.
+    /// The tracer has failed or its cache is full, so it must be replaced.
     Exhausted,
     /// The programs do not repeat their runs, or each run's coverage must be measured.
     Never,
@@ -43,7 +43,7 @@ struct Entry {
     children: Vec<usize>,
     request: Vec<u8>,
     reply: Vec<u8>,
-    /// Whether the request kills the node's processes, which makes a copy cheap and nearly certain.
+    /// Whether the request kills all processes, after which a snapshot is cheap and rarely fails.
     is_crash: bool,
 }
 
@@ -61,7 +61,7 @@ struct Cursor {
     is_live: bool,
     /// The time that the node's requests have taken since its latest snapshot on this path.
     unsaved: Duration,
-    /// The time for the requests that all runs have repeated since the node was last saved.
+    /// The total time that runs have spent on repeating requests since the node's last snapshot.
     repeated: Duration,
     /// The value of `unsaved` at the latest snapshot that was refused.
     refused_at: Duration,
@@ -181,7 +181,7 @@ impl Cache {
         index
     }
 
-    /// Brings a node into the state that its responses so far have described.
+    /// Recreates a node in the tracer, after its requests so far were answered from the cache.
     fn revive(
         &mut self,
         process: &mut Process,

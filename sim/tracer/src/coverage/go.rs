@@ -36,7 +36,7 @@ struct Module {
 }
 
 impl Module {
-    /// Searches for the fields from `bss` to `ecovctrs`, of which `noptrbss` is known.
+    /// Locates the fields `bss` to `ecovctrs` in `words`, by the known value of `noptrbss`.
     fn find(words: &[u64], noptrbss: u64) -> Option<Module> {
         let fields = words.windows(6).find(|it| {
             it[2] == noptrbss && it[0] < it[1] && [it[2], it[4], it[5], it[3]].is_sorted()

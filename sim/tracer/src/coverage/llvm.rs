@@ -13,8 +13,8 @@ const UNKNOWN_FORMAT: Problem = "squall cannot read this version or variant of L
 const COUNTERS: &str = "__llvm_prf_cnts";
 /// Versions 6 and 7 of the mapping, as they are stored.
 const VERSIONS: RangeInclusive<u32> = 5..=6;
-/// The size of a record of `__llvm_prf_data` and the offset of its number of counters, from LLVM 18
-/// and before.
+/// The layouts of a `__llvm_prf_data` record, as (size, offset of the counter count). The first is
+/// for LLVM 18 and later, the second for older versions.
 const RECORD_LAYOUTS: [(usize, usize); 2] = [(64, 48), (48, 40)];
 const RAW_PROFILE_MAGIC: &[u8] = b"\x81rforpl\xff";
 /// The flag in a region's last column that marks a gap.
@@ -289,8 +289,8 @@ impl Function {
         for regions in self.regions.chunk_by(|left, right| left.term == right.term) {
             let term = regions[0].term;
             let count = self.evaluate(term, counters, &mut known, 0)?;
-            // A count that is taken from other regions assumes that every call has returned. Each
-            // thread that is still in the function can add 1 to a branch that it has not taken.
+            // A derived count assumes that every call has returned. Each thread that is still in
+            // the function can thus add 1 to a branch that it never took.
             let has_own_counter =
                 term & 3 == COUNTER && !std::mem::replace(&mut is_used[term as usize >> 2], true);
             let excess = if has_own_counter { 0 } else { threads as i64 };

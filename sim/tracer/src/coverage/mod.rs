@@ -153,7 +153,7 @@ fn executable(host_pid: i32) -> (String, String) {
     (link, target.to_string_lossy().into_owned())
 }
 
-/// Records the length of the function that consists of `blocks` in the first of them.
+/// Stores a function's line count in its first block.
 fn mark_function(blocks: &mut [crate::ipc::CoveredBlock]) {
     let last_line = blocks.iter().map(|block| block.end[0]).max().unwrap_or_default();
     if let Some(first) = blocks.iter_mut().min_by_key(|block| block.start) {

@@ -161,7 +161,7 @@ impl Write {
         !self.is_zeroing && !self.bytes.is_empty()
     }
 
-    /// Returns the size that the file has at least once this write has committed.
+    /// Returns the minimum size of the file after this write has committed.
     pub(super) fn implied_size(&self) -> u64 {
         if self.has_data() { self.end() } else { self.new_size.unwrap_or(0) }
     }
@@ -180,7 +180,7 @@ impl Write {
         page[(self.offset % PAGE_SIZE) as usize..].starts_with(&self.bytes)
     }
 
-    /// Returns the data at a range of file offsets, as a write that leaves the size to the caller.
+    /// Returns the part of this write within a range of file offsets, with `new_size` cleared.
     pub(super) fn slice(&self, range: Range<u64>) -> Write {
         let within = (range.start - self.offset) as usize..(range.end - self.offset) as usize;
         Write { offset: range.start, bytes: self.bytes[within].to_vec(), new_size: None, ..*self }

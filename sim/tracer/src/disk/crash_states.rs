@@ -28,7 +28,7 @@ pub struct CrashStates {
 }
 
 impl Disk {
-    /// Lists at most `limit` states. `history` identifies what else a kill leaves behind.
+    /// Lists at most `limit` states. `history` is mixed into the digest of the state after a kill.
     pub(crate) fn crash_states(&self, limit: usize, history: u64) -> CrashStates {
         let mut survey = Survey::new(self);
         let least = survey.try_choices(&mut |_| 0);

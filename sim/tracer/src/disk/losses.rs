@@ -130,8 +130,8 @@ impl Survivors {
         survivors
     }
 
-    /// Returns the offsets at which the data of one `write` call is on the disk. A write counts as
-    /// lost if only sectors that it left unchanged have its data.
+    /// Returns the byte ranges of one `write` call that survived. If the only surviving sectors are
+    /// those that the call did not change, the write counts as lost.
     fn ranges_of(&self, call: &[SectorWrite]) -> Vec<Range<u64>> {
         let mut ranges: Vec<Range<u64>> = Vec::new();
         let (mut has_kept_change, mut has_loss) = (false, false);

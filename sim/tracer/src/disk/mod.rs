@@ -57,7 +57,7 @@ pub enum FilesystemModel {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Survival {
-    /// All changes are lost that no sync and no writeback has taken to the disk.
+    /// Every change is lost unless it was synced or written back.
     None,
     /// A random prefix of each file's unsynced writes survives. The last surviving write may be
     /// torn at a sector boundary.

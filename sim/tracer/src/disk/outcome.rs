@@ -53,8 +53,8 @@ impl Disk {
             return self.commit_with_dependencies(sequences, None);
         }
         let Some(&last) = sequences[..choose(sequences.len() + 1)].last() else { return };
-        // The commit may have come right after its last change, during writeback that has since
-        // ended.
+        // Assume the earliest possible commit, right after its last change. Any writeback that
+        // ended later was then still in progress.
         let committed_at = self.journal[&last].at;
         self.reschedule_writeback(|ends_at| if ends_at > committed_at { u64::MAX } else { 0 });
         self.commit_journal(last.successor());

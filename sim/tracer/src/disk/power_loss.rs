@@ -16,8 +16,8 @@ impl Disk {
         self.lose_power_with(survival, &mut |count| random.below(count as u64) as usize)
     }
 
-    /// Simulates the power loss that `choices` select. Shrinking applies them to other disks, so a
-    /// choice that is too large keeps the most, and a missing one the least.
+    /// Simulates the power loss that `choices` select. After shrinking they may not fit the disk,
+    /// so a choice that is too large is clamped, and a missing one is 0, which keeps the least.
     pub(crate) fn lose_power_as(&mut self, choices: &[u64]) -> Losses {
         let mut choices = choices.iter();
         self.lose_power_with(Survival::Any, &mut |count| {
@@ -106,7 +106,7 @@ impl Disk {
             _ => Some((Sequence::default(), 0)),
         };
         let Some((sequence, end)) = cut else { return FileOutcome { size, writes } };
-        // On ext4, the size covers all that the torn write put into its last surviving page.
+        // On ext4, the file size includes the torn write's whole part in its last surviving page.
         let started = writes.iter().filter(|it| it.sequence == sequence && it.offset < end);
         let size = match self.model {
             FilesystemModel::Ext4 => started.map(Write::implied_size).fold(size, u64::max),

@@ -80,7 +80,7 @@ impl Disk {
     }
 }
 
-/// Selects one of `count` alternatives without a tear, or `None` for a tear.
+/// Chooses among `count` untorn outcomes and, if `can_tear`, a torn one, which is `None`.
 fn select_whole(count: usize, can_tear: bool, choose: Choose<'_>) -> Option<usize> {
     if !can_tear {
         return Some(if count > 1 { choose(count) } else { 0 });

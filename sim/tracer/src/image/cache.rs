@@ -213,7 +213,7 @@ pub(crate) fn load_packed(path: &Path, cache: &Path) -> io::Result<(Archive, Str
     let repro = io::read_to_string(repro).map_err(about(pack::REPRO))?;
     for tag in index.images.iter_mut().map(|it| &mut it.1).chain([&mut index.host]) {
         *tag = cache.unpack(&source, tag.to_str())?.directory;
-        // All images of an archive share the limits of one.
+        // The size limits apply to the sum of all images in the archive.
         let (bytes, entries) =
             std::mem::take(cache.unpacked.get_mut().expect("no thread panicked"));
         cache.limits.bytes -= bytes;

@@ -13,7 +13,7 @@ pub(super) enum Tool {
     Skopeo,
 }
 
-/// Returns the tool that has the image, and a text that changes when the name gets another image.
+/// Returns the tool that has the image, and an id that changes whenever the image does.
 pub(super) fn identify(name: &str) -> io::Result<(Tool, String)> {
     let is_allowed = |it: char| it.is_ascii_alphanumeric() || "._-/:@".contains(it);
     if !name.starts_with(|it: char| it.is_ascii_alphanumeric()) || !name.chars().all(is_allowed) {

@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 /// The file with the [`Index`] of a complete copy.
 const INDEX: &str = "index";
 
-/// The stamp of each entry with a digest of its path, mode and contents, sorted.
+/// Sorted pairs of an entry's stamp and the digest of its path, mode and contents.
 type Index = Vec<(String, String)>;
 
 struct Entry {

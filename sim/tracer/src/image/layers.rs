@@ -23,7 +23,7 @@ const WHITEOUT_PREFIX: &[u8] = b".wh.";
 const OPAQUE: &[u8] = b".wh..opq";
 /// The latest modification time of a file: a day before a run's clocks begin, 2024-12-31.
 pub(super) const LATEST_SECONDS: u64 = 1_735_603_200;
-/// The files that keep a later time, because `.pyc` files and the JVM's class archives record it.
+/// These files keep their modification times, which `.pyc` files and JVM class archives record.
 const UNCLAMPED_EXTENSIONS: [&str; 2] = ["jar", "py"];
 /// The latest time that all of the host's file systems can store.
 const STORABLE_SECONDS: u64 = i32::MAX as u64;
@@ -256,8 +256,8 @@ impl Tree<'_> {
         Ok(())
     }
 
-    /// Creates the tree's entries in the empty directory `root`. Returns the owners and the modes
-    /// of directories that remain to be applied: first for directories, then for other files.
+    /// Creates the tree's entries in the empty directory `root`. Returns the owners and modes that
+    /// have yet to be applied, as `[directories, other files]`.
     pub(super) fn write(&self, root: &Path) -> io::Result<[Vec<Ownership>; 2]> {
         let (mut directories, mut files) = (Vec::new(), Vec::new());
         for (relative, entry) in &self.entries {

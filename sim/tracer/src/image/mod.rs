@@ -83,7 +83,7 @@ pub struct ImageConfig {
 pub struct HealthCheck {
     /// The program and its arguments.
     pub command: Vec<String>,
-    /// The longest time after which Docker would call a container unhealthy that never passes.
+    /// The longest time that Docker would take to declare a failing container unhealthy.
     pub unhealthy_after: Duration,
 }
 

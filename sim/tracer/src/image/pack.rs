@@ -109,7 +109,7 @@ fn append_file(archive: &mut Builder<'_>, name: &str, path: &Path) -> io::Result
     archive.append_data(&mut new_header(file.metadata()?.len(), 0o644, (0, 0)), name, file)
 }
 
-/// Returns the owners and modes that the cache lists for an image instead of applying them, sorted.
+/// Returns the owners and modes that are not yet applied to a cached image, sorted by path.
 fn pending_owners(cached: Option<&Path>) -> Vec<Ownership> {
     let read = |name| ipc::receive::<Vec<_>>(&mut File::open(cached?.join(name)).ok()?).ok();
     let mut owners: Vec<Ownership> =

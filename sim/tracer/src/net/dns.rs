@@ -6,8 +6,8 @@ use super::{Datagram, IpHeader, Packet, Stack};
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 pub(super) const PORT: u16 = 53;
-/// The name server's address if `/etc/hosts` does not list the cluster. Programs then depend on the
-/// server, so it answers there even if one of them has bound its port.
+/// The name server's address if `/etc/hosts` does not list the cluster. Lookups then depend on DNS,
+/// so the server answers at this address even if a program has bound port 53.
 pub(crate) const RESERVED_NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
 
 const HEADER_SIZE: usize = 12;

@@ -64,7 +64,7 @@ pub struct NetworkRules {
     /// The nodes that share a network namespace.
     #[doc(hidden)]
     pub groups: Vec<NetworkGroup>,
-    /// The addresses of nodes that need not be in 10.0.0.0/8, nor outside the clients' network.
+    /// The configured addresses of nodes. They may be outside 10.0.0.0/8, or among the clients'.
     pub fixed_addresses: Vec<Ipv4Addr>,
     /// The addresses for which ARP gets no answer.
     #[doc(hidden)]

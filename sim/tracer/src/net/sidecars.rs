@@ -30,7 +30,7 @@ impl Stack {
             && self.group_of(self.address).is_some_and(|group| group.members.contains(&address))
     }
 
-    /// Replaces a destination in a group by the other node that has bound its port, if any.
+    /// Redirects a destination within a sidecar group to the member that has bound its port.
     pub(super) fn forward(&self, protocol: Protocol, to: SocketAddrV4) -> SocketAddrV4 {
         let Some(group) = self.group_of(*to.ip()) else { return to };
         let ports = if protocol == Protocol::Tcp { &group.tcp } else { &group.udp };

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-/// The limit on the bytes in one response. Loopback traffic takes no time, so it has no other.
+/// The most bytes reported per response. Loopback traffic takes no time, so it is unbounded.
 const MAX_BYTES: usize = 16 << 20;
 
 /// An event of an outgoing TCP connection.

@@ -22,7 +22,7 @@ pub(super) struct Deferral {
     /// Whether the program has recently answered data at once. Linux then expects that the next
     /// answer can carry the ACK, and calls this "ping-pong mode".
     pub(super) is_interactive: bool,
-    /// When the ACK is due that a peer with Nagle's algorithm may be waiting for.
+    /// The deadline of a delayed ACK to a peer that uses Nagle's algorithm.
     pub(super) ack_deadline: Option<u64>,
 }
 

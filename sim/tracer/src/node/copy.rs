@@ -120,7 +120,7 @@ impl Node {
             descriptions,
             timers: self.timers.clone(),
             watch,
-            // Only a thread that is blocked in opening a FIFO compares these counts.
+            // These counts can be reset: they matter only while a thread is opening a FIFO.
             fifo_writers: BTreeMap::new(),
             host_locks: Default::default(),
             open_mappings: Vec::new(),

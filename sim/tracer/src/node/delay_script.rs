@@ -41,7 +41,7 @@ impl Site {
 #[derive(Clone, Debug, Default)]
 struct Counter {
     passes: u64,
-    /// The listed delays, each with the number of its pass, in ascending order.
+    /// The script's delays, each with the visit number at which it applies, in ascending order.
     listed: Vec<(u64, Delay)>,
 }
 
@@ -79,8 +79,8 @@ impl ScriptState {
 }
 
 impl Node {
-    /// Returns the delay to inject at `site`: `drawn`, unless the node's script has a list.
-    /// `is_shuffle` distinguishes the draw of `shuffle_threads` from the other one at that site.
+    /// Returns the scripted delay at `site`, or the random delay `drawn` if no script replaces it.
+    /// `is_shuffle` marks a draw for `shuffle_threads`, which is counted separately.
     pub(super) fn apply_delay_script(
         &mut self,
         tid: Tid,

@@ -3,7 +3,7 @@
 
 use crate::random::Random;
 
-/// Each syscall number is due for a stall once in this many times the longest stall.
+/// The interval between stalls of one syscall number, as a multiple of the longest stall.
 const INTERVAL_STALLS: u64 = 4;
 /// A rate is estimated from at most this many recent calls.
 const CALLS_MAX: u64 = 256;

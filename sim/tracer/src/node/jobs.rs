@@ -88,8 +88,8 @@ impl Node {
         Ok(())
     }
 
-    /// If `file` is `/proc/1/fd/1` or `/proc/1/fd/2` in a container, returns the path of the same
-    /// descriptor of the program, which would be process 1 under Docker.
+    /// Redirects a container's `/proc/1/fd/1` and `/proc/1/fd/2` to the program's descriptors,
+    /// because under Docker the program would be process 1. Returns the new path.
     pub(crate) fn redirect_init_output(&self, file: &OpenFile) -> Option<String> {
         if self.boot.container.is_none() || file.file_type() != rustix::fs::FileType::Fifo {
             return None;

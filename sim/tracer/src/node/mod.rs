@@ -78,7 +78,7 @@ pub(crate) struct Shared {
     pub(crate) log: Option<RefCell<SyscallLog>>,
     /// The code coverage, while it is being measured.
     pub(crate) coverage: RefCell<Option<Coverage>>,
-    /// The files of shared mounts, except while a node has taken them for a request.
+    /// The file table of the shared mounts. A node takes it for the duration of each request.
     pub(crate) files: RefCell<FileTable>,
 }
 
@@ -125,8 +125,8 @@ pub(crate) struct Node {
     pub(crate) fifo_writers: BTreeMap<u64, u64>,
     pub(crate) host_locks: HostLocks,
     pub(crate) open_mappings: Vec<OpenMapping>,
-    /// The open files from just before a SIGKILL that can reach several processes, until these have
-    /// been reaped.
+    /// The files that were open just before a SIGKILL to several processes. Each entry is kept
+    /// until the processes that held it have been reaped.
     pub(crate) held_files: Vec<HeldFile>,
     /// The cookies of inotify's rename events that programs see, by the kernel's cookie.
     pub(crate) inotify_cookies: BTreeMap<u32, u32>,
@@ -137,7 +137,7 @@ pub(crate) struct Node {
     pub(crate) has_signal_driven_io: bool,
     /// Whether a program has changed a setting of the kernel that a snapshot would lose.
     pub(crate) has_rare_setting: bool,
-    /// Whether another node can make a descriptor of this one ready.
+    /// Whether this node must poll, because other nodes can wake it through a shared mount.
     pub(crate) polls_shared_mounts: bool,
     /// Whether a descriptor has been closed since the last [`Node::poll_kernel`]. If so,
     /// `poll_kernel` must run before the next syscall, to release closed emulated files.
@@ -149,7 +149,7 @@ pub(crate) struct Node {
     overload: dispatch::Overload,
     /// The value of [`Request::stops_before_changes`].
     stops_before_changes: bool,
-    /// The number of syscalls that were performed after a request had ended before them.
+    /// The number of file changes performed after a stop for `stops_before_changes`.
     announced_changes: u64,
 
     response: Response,
@@ -443,7 +443,7 @@ impl Node {
         self.boot.container.as_ref().is_some_and(|container| container.may_restart)
     }
 
-    /// Returns true if this syscall needs ids that the node's image may use but the host denies.
+    /// Returns true if this syscall changes ids, in a container that has only one id mapped.
     pub(crate) fn lacks_ids_for(&self, number: i64) -> bool {
         self.boot.container.is_some()
             && self.shared.host.has_single_id()

@@ -121,8 +121,8 @@ impl Node {
         Some(&mut sites.passed_at[index])
     }
 
-    /// Lets a `stall` fault that has begun at a rare site take the thread that waits there. Returns
-    /// true if `tid` is that thread, and is now blocked.
+    /// If `tid` is paused at a rare site and a `stall` fault has begun meanwhile, applies that
+    /// fault to it. Returns true if the thread is now blocked.
     pub(super) fn extend_site_stall(&mut self, tid: Tid) -> bool {
         self.thread_at_site.take_if(|waiting| *waiting == tid).is_some()
             && self.threads[&tid].call.is_some_and(|call| self.begin_stall(tid, call))

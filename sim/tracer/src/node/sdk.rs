@@ -25,7 +25,7 @@ const FILE_NAME: &str = "sdk.jsonl";
 pub(crate) const PLATFORM_LIBRARY: &[u8] = b"/usr/lib/libvoidstar.so";
 /// The number of bytes at the start of a line that decide whether it is a record.
 pub(crate) const HEAD_SIZE: usize = 32;
-/// The range of lengths of an unfinished record that is held back until its thread completes it.
+/// An unfinished record with a length in this range is buffered until its thread completes it.
 const HELD_SIZES: std::ops::Range<usize> = 4096..1 << 26;
 const FAILED_PATHS_MAX: usize = 64;
 
@@ -66,7 +66,7 @@ pub(crate) struct SdkFiles {
     writers: BTreeSet<(FileKey, Fd)>,
     /// The first bytes of the current line of each detected destination.
     detected: BTreeMap<Destination, Vec<u8>>,
-    /// The detected destinations whose records are stray.
+    /// The destinations that have received records, but are not known to belong to an SDK.
     pub(crate) stray: BTreeSet<Destination>,
     /// The commands in which an SDK has written its version to a pipe or a device.
     pub(crate) streaming_jobs: BTreeSet<JobId>,
@@ -199,7 +199,7 @@ impl SdkFiles {
         }
     }
 
-    /// Returns true if an SDK may believe that `fd` is its file.
+    /// Returns true if an SDK's output file was opened as `fd`, even if it was closed since.
     pub(crate) fn may_write_to(&self, fd: Fd) -> bool {
         fd.0 > 2 && self.writers.iter().any(|(_, other)| *other == fd)
     }

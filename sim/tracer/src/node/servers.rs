@@ -27,7 +27,7 @@ pub(super) struct Lineage {
     executions: u32,
     /// The parent's `executions` when it created the process.
     parent_executions: u32,
-    /// The parent, if that has exited with 0 during the current request.
+    /// The former parent, if it exited with 0 during the current request.
     exited_parent: Option<Tid>,
     /// See [`ProcessExit::is_background`].
     is_background: bool,

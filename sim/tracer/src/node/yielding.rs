@@ -1,4 +1,4 @@
-//! Decides what passing a yield point costs a thread, and where exactly the thread stops.
+//! Decides whether a thread at a yield point is spinning, and where exactly it then stops.
 //!
 //! A point can be shared by a loop that waits and by code that computes, as in an interpreter.
 //! Only a pass that repeats the registers of a recent one therefore counts as a poll. Any other
@@ -53,7 +53,7 @@ impl Passes {
         self.recent.is_empty()
     }
 
-    /// Records a pass. Returns `None` unless it is a poll.
+    /// Records a visit to a yield point. If the thread is spinning, returns where to stop it.
     fn record(&mut self, registers: &Registers) -> Option<Target> {
         if !self.recent.iter().any(|earlier| earlier.0 == registers.0) {
             self.recent.truncate(RECENT_PASSES - 1);

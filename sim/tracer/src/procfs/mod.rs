@@ -72,8 +72,8 @@ pub(crate) fn open(
             text
         }
         Contents::Rewritten(rewrite) => {
-            // A process may always read its own files, so the kernel need not check that. Servers
-            // poll them, and opening and closing one in the thread takes five more stops.
+            // Files in `/proc/self` need no permission check, so the tracer reads them directly.
+            // Servers poll them, and opening one in the thread costs five more ptrace-stops.
             let is_plain_read = flags & (libc::O_ACCMODE | libc::O_CREAT | libc::O_TRUNC) == 0;
             let real = match path.strip_prefix("self/") {
                 Some(name) if is_plain_read => read_as_tracer(cx, &format!("{}/{name}", cx.pid.0))?,

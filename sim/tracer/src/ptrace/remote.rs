@@ -98,7 +98,7 @@ impl Remote {
         self.stop_like(original)
     }
 
-    /// The thread must be at the end of an injected syscall.
+    /// Moves this thread from the end of an injected syscall to the same stop as `original`.
     fn stop_like(&self, original: &Borrowed) -> Result<Tracee, Failure> {
         let Remote { tracee: ref model, registers, .. } = original.remote;
         let mut tracee = self.tracee.clone();

@@ -10,7 +10,7 @@ impl Tracee {
         read(CODE_BYTES).or_else(|_| read(4096 - address as usize % 4096)).unwrap_or_default()
     }
 
-    /// Overwrites as much code as a breakpoint takes, and returns the old code.
+    /// Overwrites one breakpoint-sized unit of code, and returns the old bytes.
     #[expect(unsafe_code, reason = "the request takes no pointer into the tracer")]
     pub(crate) fn replace_code(&self, address: u64, code: CodeUnit) -> Result<CodeUnit, Failure> {
         // An aligned word never extends past the end of the mapping.
@@ -27,8 +27,8 @@ impl Tracee {
         unsafe { self.request(libc::PTRACE_INTERRUPT, 0, 0) }.map(drop)
     }
 
-    /// Runs the thread until it is about to execute an instruction at one of `addresses`. Returns
-    /// the stop that it came to instead, if any. The thread stays if the code cannot be changed.
+    /// Runs the thread until it reaches one of `addresses`. If it stops for another reason first,
+    /// returns that stop. Does nothing if no breakpoint can be set.
     pub(crate) fn run_to(&mut self, addresses: &[u64]) -> Result<Option<Stop>, Failure> {
         let arm = |at: &u64| Some((*at, self.replace_code(*at, BREAKPOINT).ok()?));
         let originals: Vec<_> = addresses.iter().filter_map(arm).collect();

@@ -60,7 +60,7 @@ pub(crate) struct Host {
     pub(super) id_mapping: IdMapping,
     pub(crate) archive: Option<Archive>,
     pub(super) project_mounts: Vec<(PathBuf, PathBuf)>,
-    /// The devices of the host's root and of the project. Nodes see their times even on a tmpfs.
+    /// The devices of the host's root and the project. Their file times are kept, even on tmpfs.
     pub(crate) source_devices: Vec<u64>,
     pub(super) var: Skeleton,
     pub(super) run: Skeleton,

@@ -68,8 +68,8 @@ pub(super) enum Import {
 /// before its entries.
 pub(super) type Imports = BTreeMap<PathBuf, Import>;
 
-/// Finds the absolute paths in `words`, and selects the host files to copy or mount for them.
-/// With `mounts_trees`, no directory is copied or taken for a server's data.
+/// Finds the absolute paths in `words`, and selects the host files to copy or mount for them. With
+/// `mounts_trees`, directories are always mounted, even likely data directories.
 pub(super) fn select(words: &[String], host: &Snapshot, mounts_trees: bool) -> Imports {
     let is_separator = |c: char| c.is_whitespace() || "=:,;'\"".contains(c);
     let parts = words.iter().flat_map(|word| word.split(is_separator).chain([word.as_str()]));

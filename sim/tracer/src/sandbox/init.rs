@@ -41,7 +41,7 @@ pub(super) struct Init<'a> {
     pub(super) volumes: &'a Volumes,
     pub(super) boot: &'a Boot,
     pub(super) cpus: CpuSet,
-    /// Whether the node is a copy, whose processes get given ids.
+    /// Whether the node is a snapshot's copy, whose processes must get their original pids.
     pub(super) is_copy: bool,
     pub(super) launcher: Launcher<'a>,
 }

@@ -28,7 +28,7 @@ pub(crate) use volumes::Volumes;
 
 /// The path at which a node sees [`Sandbox::clock_file`].
 pub(crate) const CLOCK_PATH: &str = "/dev/.clock";
-/// The files of the host in whose place a node without an image sees others.
+/// The host files that are replaced by generated ones on a node without an image.
 pub(crate) const REPLACED_FILES: [&str; 6] = [
     "etc/hostname",
     "etc/hosts",

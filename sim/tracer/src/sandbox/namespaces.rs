@@ -9,7 +9,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// The requests to init. A positive one sets the last id that the pid namespace has assigned.
+/// The request codes for init. A positive code sets the namespace's last assigned pid.
 pub(super) const FORK: i32 = 0;
 pub(super) const DESCRIBE: i32 = -1;
 const LAST_ID: &str = "sys/kernel/ns_last_pid";
@@ -20,7 +20,7 @@ pub(super) fn open_last_id(proc: &Path) -> Option<File> {
     rustix::fs::openat(mount, LAST_ID, flags, Mode::empty()).ok().map(File::from)
 }
 
-/// Returns the last id, and for [`DESCRIBE`] also the processes and the objects of IPC.
+/// Handles a request in init. Returns the last pid, and for [`DESCRIBE`] processes and IPC objects.
 pub(super) fn answer(request: i32, last_id: Option<&File>) -> Option<(i32, String)> {
     if request != DESCRIBE {
         last_id?.write_all_at(request.to_string().as_bytes(), 0).ok()?;

@@ -183,7 +183,7 @@ impl Sandbox {
         self.ask_init(id).map(drop)
     }
 
-    /// Records the files and file systems that each boot creates anew, in `self` and in its copy.
+    /// Adds to `keys` the mapping from this sandbox's per-boot files and mounts to those of `copy`.
     pub(crate) fn match_mounts(&self, copy: &Sandbox, host: &Host, boot: &Boot, keys: &mut Keys) {
         let key = |it: &Sandbox, path: &str| Some(OpenFile::at(&it.root, path).ok()?.key());
         let pair = |path: &str| key(self, path).zip(key(copy, path));

@@ -28,7 +28,7 @@ pub(super) struct Attached {
 pub(super) struct Overlay {
     pub(super) root: Layers,
     pub(super) attached: Vec<Attached>,
-    /// The sorted directories on the disk, except those that are filled with the one above them.
+    /// The volumes on the node's disk, sorted. Omits those that are populated with their parent.
     pub(super) volumes: Vec<PathBuf>,
     tmpfs: Vec<PathBuf>,
     /// The paths whose contents this boot has replaced, even in a restarted container.

@@ -45,9 +45,9 @@ struct Entry {
 pub(super) struct Skeleton(Vec<Entry>);
 
 impl Skeleton {
-    /// Scans the host's directories and symlinks below a top-level directory such as `/var`.
-    /// Without `keeps_owners`, all belong to the tracer's user. `listed` has the owners and modes
-    /// of an archive's directories.
+    /// Scans the host's directories and symlinks below a top-level directory such as `/var`. The
+    /// tracer's user owns every entry unless `keeps_owners` is set. If the files come from an
+    /// archive, `listed` gives their owners and modes.
     pub(super) fn scan(
         top: &Path,
         host: &Snapshot,

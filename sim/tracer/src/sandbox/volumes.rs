@@ -117,7 +117,7 @@ pub(crate) struct Volumes {
 impl Volumes {
     pub(crate) fn create(host: &Host, boot: &Boot) -> Result<Volumes, Error> {
         let mut volumes = Volumes::mount(host, boot.limits.disk.max(PAGE_SIZE))?;
-        // The first boot fills the volumes of an image, which it has to mount anyway.
+        // A container's volumes are filled at its first boot instead, when the image is mounted.
         if boot.container.is_none() {
             volumes.reset_disk(host, boot)?;
         }
@@ -288,8 +288,8 @@ impl Volumes {
         })
     }
 
-    /// Returns the file from which the node has got the one at `path`, which is relative to its
-    /// root. Host files that the node cannot see are never returned.
+    /// Returns the host, image or mount file that backs `path`, which is relative to the node's
+    /// root. Never returns a host file that the node cannot see.
     pub(crate) fn find_source(
         &self,
         host: &Host,

@@ -36,7 +36,7 @@ const RESOURCES: u64 = 16;
 const IOPRIO_WHO_PROCESS: u64 = 1;
 const IOPRIO_CLASS_SHIFT: u64 = 13;
 
-/// Returns true if an option of `prctl` changes nothing, or what a copy takes over or compares.
+/// Returns true if a `prctl` option is safe for snapshots: any effect is copied or compared.
 pub(crate) fn knows_prctl(option: i32) -> bool {
     use libc::*;
     SETTINGS.iter().any(|(get, set)| option == *get || option == *set)
@@ -84,7 +84,7 @@ pub(super) fn copy_process(status: &str, from: &Remote, to: &Remote) -> Copied<(
         to.call(SYS_prctl, &[set as u64, from.call(SYS_prctl, &[get as u64])?])?;
     }
     to.call(libc::SYS_personality, &[from.call(libc::SYS_personality, &[u32::MAX.into()])?])?;
-    // A private expedited barrier fails until the process has registered with the next command.
+    // Copy `membarrier` registrations: `command` succeeds only after `command << 1` was issued.
     for command in [1 << 3, 1 << 5, 1 << 7] {
         if from.call(SYS_membarrier, &[command]).is_ok() {
             to.call(SYS_membarrier, &[command << 1])?;

@@ -68,7 +68,7 @@ pub(crate) struct Files {
     pipes: Vec<(FileKey, [OwnedFd; 2])>,
     /// The sockets that stand in for emulated files.
     handles: Vec<FileKey>,
-    /// The other sockets whose peer is open, sorted. The two of a pair have consecutive numbers.
+    /// The real sockets whose peer is open, sorted. The ends of a pair have consecutive inodes.
     paired: Vec<FileKey>,
     /// The unused ends of new socket pairs, by the key of the original at the other end.
     peers: Vec<(FileKey, OwnedFd)>,
@@ -208,8 +208,8 @@ impl Files {
         Some(self.peers.swap_remove(index).1)
     }
 
-    /// Closes the new ends whose originals are closed, and checks that each copy is as ready as its
-    /// original. Afterwards, only the descriptions that already have a copy can be copied.
+    /// Closes the copied pipe and socket ends whose originals are closed. Then checks that each
+    /// copy has the same poll events as its original. No new description can be copied afterwards.
     pub(crate) fn close_unused_ends(&mut self) -> Copied<()> {
         self.pipes.clear();
         self.peers.retain(|(key, _)| self.handles.contains(key));

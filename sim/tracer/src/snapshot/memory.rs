@@ -101,7 +101,7 @@ fn map(area: &Area, fd: Option<u64>, to: &Remote) -> Copied<()> {
     };
     let access =
         select(&[("rd", libc::PROT_READ), ("wr", libc::PROT_WRITE), ("ex", libc::PROT_EXEC)]);
-    // A private mapping stays accounted once it has been writable, and merges only with its like.
+    // Map an accounted (`ac`) region writable at first, which sets that flag. It affects merging.
     let first_access = access | select(&[("ac", libc::PROT_WRITE)]);
     let flags = libc::MAP_FIXED
         | if is_shared { libc::MAP_SHARED } else { libc::MAP_PRIVATE }

@@ -63,7 +63,7 @@ pub(crate) struct Keys {
     files: Vec<(FileKey, FileKey)>,
     /// The volumes, all of whose existing files are in `files`.
     pub(crate) volumes: Vec<(u64, u64)>,
-    /// The other file systems of a boot, whose inode numbers stay.
+    /// The old and new device of each other mount. Its inode numbers are the same in the copy.
     pub(crate) mounts: Vec<(u64, u64)>,
 }
 

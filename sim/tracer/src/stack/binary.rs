@@ -238,7 +238,7 @@ fn read_elf(path: &str) -> Option<Elf> {
     Elf::minimal_parse(bytes.leak()).ok()
 }
 
-/// Maps a file for good, unless it may be on a node's disk, where that would keep its blocks.
+/// Maps a file permanently. Skips files that may be on a node's disk, whose blocks it would pin.
 #[expect(unsafe_code, reason = "the mapping is never removed, and no node can write to the file")]
 fn map_host_file(file: &std::fs::File) -> Option<&'static [u8]> {
     let mount = rustix::fs::fstatfs(file).ok()?;

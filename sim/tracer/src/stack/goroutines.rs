@@ -10,7 +10,7 @@ const GOROUTINES_MAX: u64 = 10_000;
 // The indices of words in Go's `runtime.g`.
 const SAVED_SP: usize = 7;
 const SAVED_PC: usize = 8;
-/// The id is the later word in Go 1.23 and 1.24. The word before the id begins with the status.
+/// The goroutine id is word 20 in Go 1.23 and 1.24, and otherwise 19. The status precedes it.
 const ID_CANDIDATES: [usize; 2] = [20, 19];
 /// The statuses `_Grunnable`, `_Gwaiting` and `_Gpreempted`.
 const OFF_THREAD: [u64; 3] = [1, 4, 9];

@@ -55,7 +55,7 @@ impl Cursor {
         if instructions.is_ok_and(|bytes| bytes == SIGRETURN) {
             return self.interrupted_by_signal(tracee);
         }
-        // Neither a call through a bad pointer nor the code of the clock has made a frame.
+        // There is no frame after a call through a bad pointer, or inside the vDSO's clock code.
         if code.mapping_at(self.pc()).is_none_or(|mapping| mapping.is_clock()) {
             return self.return_from_leaf(tracee);
         }

@@ -66,7 +66,8 @@ impl TreeCopy {
         self.complete(from, &stat, to, keys)
     }
 
-    /// Copies the entries of a directory, and then a file's attributes, which they would inherit.
+    /// Copies a directory's entries, and any file's attributes last, so entries do not inherit
+    /// them.
     fn complete(&mut self, from: &Path, stat: &Stat, to: &Path, keys: &mut Keys) -> Copied<()> {
         let (kind, new) = (FileType::from_raw_mode(stat.st_mode), fs::lstat(to)?);
         keys.insert(FileKey::of(stat), FileKey::of(&new));

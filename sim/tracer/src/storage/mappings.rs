@@ -25,7 +25,7 @@ use std::os::fd::OwnedFd;
 const SCAN_BUDGET: u64 = 1 << 18;
 /// The number of pages that each syscall adds to the budget.
 const PAGES_PER_SYSCALL: u64 = 32;
-/// The same without a disk model, when stores affect only the times of files.
+/// Replaces `PAGES_PER_SYSCALL` without a disk model, when stores affect only timestamps.
 const PAGES_PER_SYSCALL_FOR_TIMES: u64 = 1;
 
 #[derive(Clone)]
@@ -107,8 +107,8 @@ impl Mappings {
         Ok(Mappings { writable, read_only, random, ..*self })
     }
 
-    /// Advances a copy of the disk model to the time `elapsed`, and records all stores in it, as
-    /// [`Storage::advance`] and a kill would in the model itself.
+    /// Advances `copy` to the time `elapsed`, and adds all stores to mapped files. This mirrors
+    /// what [`Storage::advance`] followed by a kill would do to the real disk model.
     pub(super) fn advance_copy(&self, copy: &mut Disk, age: Option<u64>, elapsed: u64, wall: i128) {
         let due = |(id, file): (&InodeId, &MappedFile)| {
             Some((file.stale_since?.checked_add(age?).filter(|&at| at <= elapsed)?, *id))

@@ -6,8 +6,8 @@ use crate::error::{During, Error};
 use crate::ipc::Clock;
 
 impl Storage {
-    /// Lists at most `limit` states of a crash at the time `clock`. `changes` is the number of
-    /// changes to files so far, which tells apart the states of the volume that is not modelled.
+    /// Lists at most `limit` states that a crash at `clock` could leave. The count of file changes,
+    /// `changes`, stands in for the state of the memory volume, which has no model.
     pub(crate) fn crash_states(
         &self,
         clock: Clock,

@@ -6,8 +6,8 @@ use crate::arch::Call;
 use crate::node::{Deadline, Interruption, Node, Tid, Wait, WaitKey};
 
 const MILLISECOND: u64 = 1_000_000;
-/// The nanoseconds for which the monitor thread (`sysmon`) asks to sleep, in a loop. It gets them
-/// only at the start of a disk sync, which may be short.
+/// The sleep that Go's monitor thread (`sysmon`) requests in a loop, in nanoseconds. The tracer
+/// lengthens it, except at the start of a disk sync, which may be short.
 pub(super) const MONITOR_SLEEP: u64 = 20_000;
 /// The number of such short sleeps in a row. Retaking a processor needs two wake-ups within one
 /// syscall. After those, the monitor waits for 10 ms if another processor is idle.
@@ -57,7 +57,7 @@ impl Node {
         thread.suspension.is_some() || self.scheduler.wait_of(tid).is_some() && !waits_for_work
     }
 
-    /// Lets the monitor of process `pid` shorten its sleep, if `tid` needs it after its turn.
+    /// Wakes Go's monitor thread in process `pid` if `tid` is held up and may hold a processor.
     pub(crate) fn notify_go_monitor(&mut self, pid: Tid, tid: Tid) {
         let monitor = self.processes.get(&pid).and_then(|process| process.go_monitor);
         if let Some(monitor) = monitor

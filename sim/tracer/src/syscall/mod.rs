@@ -102,7 +102,7 @@ pub(crate) fn fail<T>(errno: Errno) -> Result<T, Failure> {
 pub(crate) struct Progress {
     /// Whether the syscall has blocked before.
     pub(crate) has_blocked: bool,
-    /// Whether a request has ended just before the syscall.
+    /// Whether the node has already stopped before this syscall for `stops_before_changes`.
     pub(crate) is_announced: bool,
     /// The syscall's deadline: `None` until it has been computed, and `Some(None)` if there is no
     /// timeout.

@@ -1,4 +1,4 @@
-//! Shows a container the `RLIMIT_NOFILE` that it asks for, if the host's hard limit is lower.
+//! Reports a container's configured `RLIMIT_NOFILE`, even if the host's hard limit is lower.
 //!
 //! Docker's daemon can raise a hard limit, and the tracer cannot. Servers check the limit when they
 //! start, but rarely use it up. So the host's limit applies, and is reported as the configured one.

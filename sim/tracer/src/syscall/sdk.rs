@@ -98,7 +98,7 @@ pub(super) fn capture_stale_write(cx: &mut Context<'_>, fd: Fd, buffers: &Buffer
     if !bytes.ends_with(b"\n") {
         bytes.push(b'\n');
     }
-    // Another program may have the same descriptor for a fixture.
+    // A program without an SDK may be writing test data to the same descriptor number.
     let is_sdk = file.is_none() || may_have_sdk(cx);
     let stream = if is_sdk { Stream::DetectedSdk } else { Stream::StraySdk };
     cx.node.add_sdk_output(cx.tid, stream, &bytes);
@@ -149,9 +149,9 @@ pub(super) fn capture_write(
     Ok(is_disk_full && !is_stray)
 }
 
-/// If a write begins with a record for its final destination, returns the record's stream. Scripts
-/// pass unfinished records through pipes, so a pipe or device counts only if it was opened for
-/// appending, or if an SDK of the command has written its version to one.
+/// If a write begins with an SDK record, returns the stream on which to report it. Scripts pass
+/// unfinished records through pipes, so a pipe or device is normally ignored. It counts if it was
+/// opened for appending, or if the command's SDK has written its version to a pipe or device.
 fn detect(
     cx: &mut Context<'_>,
     fd: Fd,

@@ -9,9 +9,9 @@ use seccompiler::{
 };
 use std::collections::BTreeMap;
 
-/// Builds the seccomp filter. With `traps_all`, which the syscall log needs, even pass-through
-/// syscalls are trapped. With `can_exhaust`, those that can create a descriptor are. With
-/// `traps_code`, every `mmap` with `PROT_EXEC` is. So is each syscall for which `traps` is true.
+/// Builds the seccomp filter. Each argument traps further syscalls: `traps_all` all of them (for
+/// the syscall log), `can_exhaust` those that can create a descriptor, `traps_code` every `mmap`
+/// with `PROT_EXEC`, and `traps` those for which it returns true.
 pub(crate) fn filter(
     traps_all: bool,
     can_exhaust: bool,

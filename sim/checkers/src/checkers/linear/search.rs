@@ -346,7 +346,7 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
         }
         let steps = &self.partition.steps;
         if steps[step as usize].returned == NEVER && values.is_never_read(written) {
-            // Such a write matters only directly before an unknown read, which must be open.
+            // A pending write of an unread value matters only to an open unknown read.
             let is_waiting = |&other: &u32| {
                 values.is_unknown_read(other)
                     && !config.applied_open.contains(steps[other as usize].bit)

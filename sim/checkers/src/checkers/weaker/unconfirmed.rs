@@ -25,7 +25,7 @@ pub fn find_unconfirmed_writes<M: Model>(
 }
 
 fn find_unconfirmed_erased(history: &dyn ErasedHistory<'_>, settled: u64) -> UnconfirmedWrites {
-    // The latest completion of any write of each value. An unknown outcome has no such bound.
+    // For each value, when its last write completed. An indeterminate write never completes.
     let mut written_by = FixedMap::default();
     let mut last_writes: FixedMap<u64, usize> = FixedMap::default();
     let mut last_reads = FixedMap::default();

@@ -125,8 +125,8 @@ fn take_go_flag(words: &mut Vec<String>, name: &str) -> Option<String> {
     value
 }
 
-/// Splits the value of `-test.run` before the pattern for subtests. Returns `None` if it has
-/// alternatives with their own subtests.
+/// Splits the value of `-test.run` into its patterns for tests and for subtests. Returns `None` if
+/// a top-level `|` is combined with subtests.
 fn split_go_pattern(pattern: &str) -> Option<(&str, &str)> {
     let (mut depth, mut slash, mut has_alternatives) = (0, None, false);
     let mut chars = pattern.char_indices();

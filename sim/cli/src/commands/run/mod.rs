@@ -39,7 +39,7 @@ pub(crate) fn run(
     if let Some(path) = &options.pin {
         repro_file::check_path("--pin", path)?;
     }
-    // A single run needs no jobs, but an invalid number is an error there too.
+    // Reject an invalid `--jobs` even for a single run, which does not use it.
     options.job_count()?;
     let mut watchdog = create_hang_watchdog(options.handler_timeout()?);
     let is_repro = |path: &String| repro_file::is_repro(path);

@@ -116,7 +116,7 @@ struct RunCase<'a> {
     /// The repro being run, if any.
     repro: Option<&'a StoredRepro>,
     is_shrunk: bool,
-    /// Whether a warning about the scenario itself is denied.
+    /// Whether `checks.deny` covers a warning about the scenario, rather than about the run.
     has_denied_gap: bool,
 }
 

@@ -137,7 +137,7 @@ fn failure_test_case(
             && group.signature.split('/').next() == property
             && group.cause == failures.cause
     });
-    // A signature without a group of its own is a variant of another one.
+    // If no group has this signature, it was merged into a related group as a variant.
     let has_group = related.clone().any(|group| group.signature == signature);
     let mut groups = related.filter(|group| !has_group || group.signature == signature).peekable();
     let message = groups.peek().map_or(symptom.clone(), |group| group.sentence.clone());

@@ -11,12 +11,12 @@ use squall_explore::RunVerdict;
 use squall_explore::sweep::{Finding, Summary, SweepEnvironment, SweepStatus};
 use std::time::Duration;
 
-/// The most runs of a sweep that count towards the budget of each failure.
+/// The cap on the number of sweep runs from which a failure's measuring budget is computed.
 const EARLIER_RUNS_MAX: u64 = 2_000;
-/// The runs that count for shrinking a failure, whose number a sweep does not keep.
+/// An estimate of the runs that shrinking one failure takes, since a sweep does not count them.
 const SHRINKING_RUNS: u64 = 50;
 
-/// Returns the time at which shrinking that starts now must end, or `None` if there is none.
+/// Returns the deadline for shrinking that starts now, or `None` if shrinking is off.
 pub(super) fn deadline(mode: ShrinkMode, console: &Console<'_>) -> Option<Duration> {
     let ShrinkMode::Shrink(limit) = mode else { return None };
     Some((console.clock)().saturating_add(limit))

@@ -96,13 +96,13 @@ pub(super) fn has_denied_warning(summary: &Summary, variant: &VariantSummary) ->
     coverage_gaps(summary, variant).iter().any(|gap| gap.is_denied)
 }
 
-/// Another shard may have found the violation.
+/// Always false while shards are missing, because one of them may have found the violation.
 pub(super) fn lacks_expected_violation(summary: &Summary, variant: &VariantSummary) -> bool {
     exhaustive::has_all_shards(summary) && variant.tally.lacks_expected_violation()
 }
 
-/// Another shard may close a gap, so a shard fails only if its runs tested nothing or raised a
-/// denied warning themselves.
+/// Returns a variant's coverage gaps. Another shard may cover what this one missed, so a shard
+/// fails only if it tested nothing or raised a denied warning.
 pub(super) fn coverage_gaps(summary: &Summary, variant: &VariantSummary) -> Vec<Gap> {
     const UNTESTED: [Waiver; 8] = [
         Waiver::NoClients,

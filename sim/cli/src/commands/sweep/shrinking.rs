@@ -34,7 +34,7 @@ pub(super) enum ShrinkMode {
     Deferred,
 }
 
-/// The other forms in which the bug of each group showed, indexed by the group's file stem.
+/// The other symptoms of each group's bug, indexed by the group's file stem.
 pub(super) type Variants = BTreeMap<String, Vec<Finding>>;
 
 /// Returns the groups, followed by their variants. Each has its own files and baseline entry.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// The beginnings of texts that squall replaces in commands, environment values and files.
 const PLACEHOLDERS: [&str; 7] = ["brace}", "ip}", "ip.", "name}", "index}", "peers}", "needs."];
-/// How long a service without a health check has to open a port, or to turn out to be a job.
+/// How long to wait for a service without a health check to either open a port or exit.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 /// How long a job may take if other services wait for it.
 const JOB_TIMEOUT: Duration = Duration::from_secs(300);
@@ -157,7 +157,7 @@ pub(super) fn to_table(service: &Service, launch: &Launch, is_job: bool, names: 
         let kinds: Vec<String> = selected.map(|it| names.kind_of(&it.name).to_string()).collect();
         table.add_list(key, &kinds, str::to_string);
     }
-    // Compose starts the dependents at the first success, whatever the policy does afterwards.
+    // Compose starts a job's dependents when it first succeeds, so restart it only on failure.
     table.add_text("restart", service.restart.map(|it| if is_job { "on-failure" } else { it }));
     table.add_list("fail_on", &["{panic}".to_string()], str::to_string);
     table.add_text("user", launch.user.as_deref());

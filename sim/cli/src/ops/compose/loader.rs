@@ -113,7 +113,7 @@ impl<'a> Loader<'a> {
         Ok(name.trim_start_matches(['-', '_']).to_string())
     }
 
-    /// Returns the documents of the file that the line `at` names.
+    /// Parses the YAML documents in `file`. `at` is the reference to the file, for errors.
     fn parse(&mut self, file: &Path, at: &Location) -> Result<Vec<Node>, CliError> {
         let path = self.dir.join(file);
         self.file_count += 1;
@@ -229,7 +229,7 @@ impl<'a> Loader<'a> {
         Ok(tree)
     }
 
-    /// Returns the service that the line `at` names, merged into the services that it extends.
+    /// Returns the service `name` with its `extends` resolved. `at` is the location for errors.
     fn extend(&mut self, name: &str, scope: Scope<'_>, at: &Location) -> Result<Node, CliError> {
         let service = scope.root.get("services").and_then(|services| services.get(name));
         let missing = || at.error(format!("{} has no service `{name}`", scope.file.display()));

@@ -172,7 +172,7 @@ pub(super) fn merge(base: &mut Node, other: Node, key: &str) {
     }
 }
 
-/// Returns the text that an item of the list under `key` shares with the item that it overrides.
+/// Returns a list item's identity, such as a volume's target, by which overrides are matched.
 fn identify<'n>(item: &'n Node, key: &str) -> Option<&'n str> {
     let node = match key {
         "volumes" | "configs" | "secrets" => item.get("target").or(item.get("source"))?,

@@ -169,8 +169,8 @@ fn default_scenario(
     Ok(scenario)
 }
 
-/// Returns true if `x-squall` replaces the default faults. A table of `chaos` without `every` is
-/// incomplete, so such a `chaos` adjusts them instead.
+/// Returns true if `x-squall` replaces the default faults. If any table in its `chaos` lacks
+/// `every`, it only adjusts the defaults.
 fn has_own_faults(overrides: &Node) -> bool {
     let Some(chaos) = overrides.get("chaos") else { return overrides.get("faults").is_some() };
     let is_partial = |it: &Node| matches!(it.value, Value::Map(_)) && it.get("every").is_none();

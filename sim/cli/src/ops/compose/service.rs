@@ -36,7 +36,7 @@ pub(super) struct Service {
     pub(super) is_read_only: bool,
     /// TCP ports inside the container.
     pub(super) ports: Vec<u16>,
-    /// Those of `ports` that the host can reach.
+    /// The subset of `ports` that is published to the host.
     pub(super) published: Vec<u16>,
     pub(super) health: HealthCheck,
     pub(super) dependencies: Vec<Dependency>,

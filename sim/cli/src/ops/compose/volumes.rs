@@ -20,7 +20,7 @@ pub(super) struct Mount {
     /// Whether this is a directory whose changes outlive the container.
     pub(super) is_persistent: bool,
     pub(super) is_read_only: bool,
-    /// Whether several nodes have this source.
+    /// Whether several nodes mount the same source.
     pub(super) is_shared: bool,
     /// The name in the directory of a node that runs a local program.
     pub(super) name: String,

@@ -260,11 +260,11 @@ pub(super) fn parse(text: &str, start: &Location) -> Result<Vec<Node>, CliError>
     }
 }
 
-/// Indents the lines within `[...]` and `{...}` that YAML wants deeper, since Compose accepts them.
+/// Repairs under-indented lines in `[...]` and `{...}`, which Compose accepts but YAML forbids.
 fn indent_flow_lines(text: &str) -> String {
-    /// The errors of the parser have no kinds.
+    /// The parser has no error codes, so its messages are matched instead.
     const MESSAGES: [&str; 2] = ["invalid indentation", "invalid indentation in flow construct"];
-    /// Each repair parses the text again, which may add up to this many bytes.
+    /// The limit on the total bytes parsed, since each repair parses the whole text again.
     const BUDGET: usize = 32 << 20;
     let (mut text, mut parsed) = (text.to_string(), 0);
     while parsed < BUDGET {

@@ -303,7 +303,7 @@ impl Document {
         result.map_err(|error| self.locate_deserialize_error(&error, &steps))
     }
 
-    /// If a key of `[config]` has a string, returns that and the document without the key.
+    /// If `config.KEY` is a string, returns the string and a copy of the document without it.
     #[doc(hidden)]
     #[must_use]
     pub fn split_config_key(&self, key: &str) -> Option<(&str, Document)> {

@@ -22,7 +22,7 @@ enum Operator {
 
 impl<'a> FieldTest<'a> {
     pub(crate) fn parse(text: &'a str) -> FieldTest<'a> {
-        // The first `=` decides, so that both sides of `n1->n2=<idle>` stay plain text.
+        // Split at the first `=`, so that `<` and `>` in `n1->n2=<idle>` are not operators.
         let (name, operator, operand) = if let Some((left, operand)) = text.split_once('=') {
             if let Some(name) = left.strip_suffix('>') {
                 (name, Operator::Order(Ordering::is_ge), operand)
@@ -43,7 +43,7 @@ impl<'a> FieldTest<'a> {
         FieldTest { name: name.trim(), operator, operand: operand.trim() }
     }
 
-    /// Returns the reason why no view can pass the test, as far as its text shows that.
+    /// Returns an error message if the test is malformed.
     pub(super) fn syntax_error(&self) -> Option<String> {
         let FieldTest { name, operator, operand } = *self;
         // As in `==5` and `=>5`.
@@ -59,7 +59,7 @@ impl<'a> FieldTest<'a> {
         }
     }
 
-    /// Returns true for every operator but `=`, which may name a field that few views have.
+    /// Returns true for `!=`, `<`, `<=`, `>` and `>=`. With `=`, the field may be absent.
     pub(crate) fn is_comparison(&self) -> bool {
         matches!(self.operator, Operator::NotEqual | Operator::Order(_))
     }

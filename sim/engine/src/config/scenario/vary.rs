@@ -42,9 +42,9 @@ enum Choices<'a> {
 }
 
 impl Choices<'_> {
-    /// Returns a random part of a range, whose upper end is at most about twice its lower end.
+    /// Returns a random subrange whose upper end is at most about twice its lower end.
     fn narrow_to_one_doubling(self, stream: &mut Stream) -> Self {
-        // A range that begins at 0 has any number of doublings.
+        // Without a cap, a range that starts at 0 would mostly yield tiny values.
         const DOUBLINGS_MAX: u32 = 12;
         let mut narrow = |low: u64, high: u64| {
             let doublings = (high / low.max(1)).max(2).ilog2().min(DOUBLINGS_MAX);

@@ -168,9 +168,9 @@ pub struct Disk {
 /// Which earlier changes must survive a crash for a rename to survive it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RenameOrder {
-    /// Those of the renamed file, and the rename that freed the new name.
+    /// The changes to the renamed file, and any rename that freed the new name.
     Causal,
-    /// Only those under the old name, even if no file had it. Crashes of revision 0 use this order.
+    /// Only the changes under the old name, even if no file had it. Used by revision 0.
     PerFile,
 }
 
@@ -479,7 +479,7 @@ impl Disk {
     }
 
     fn apply_sync_outcome(&mut self, covered: u64, outcome: SyncOutcome) {
-        // A slot overwrites its latest copy unless `issued` says that a sync covers that copy.
+        // `issued` must include all synced changes, or a slot could overwrite its synced copy.
         debug_assert!(
             outcome == SyncOutcome::Failed || covered <= self.performed.min(self.issued),
             "a sync covers a change that is not performed, or that was staged after the sync"

@@ -7,11 +7,11 @@ use crate::config::scenario::fault::{BeforeSync, Fault, Unsynced};
 
 /// The share of crashes that wait for a sync.
 const AIMED: Ratio = Ratio::ppm(700_000);
-/// The share of those that prefer an append across a block boundary. Few small appends are such.
+/// The share of aimed crashes that prefer an append across a block boundary, which is rare.
 const ACROSS_BLOCKS: Ratio = Ratio::ppm(500_000);
 /// The longest wait for a sync. A program that never syncs has unsynced data at any time.
 const WAIT_MAX: Span = Span::secs(1);
-/// A commit can take several syncs, so a crash lets up to this many pass.
+/// The maximum number of syncs that a crash skips, since one commit can take several.
 const SKIPPED_SYNCS_MAX: u64 = 5;
 
 /// Lets some of the timed crashes in `faults` wait for a sync. A wait never makes a node's downtime

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 const SEPARATOR: char = '\0';
-/// The kind in a reserved entry whose table is also a real `chance` table.
+/// The kind that a reserved entry names if its `chance` table is real, and not just a carrier.
 const CHANCE: &str = "chance";
 
 /// A `chance` table, which can carry added keys.
@@ -103,7 +103,7 @@ pub(super) fn reject_reserved_entry<C: Carrier>(chance: Option<&C>) -> Result<()
 }
 
 impl Chance {
-    /// Returns true if the table only carries keys of a fault of a released kind.
+    /// Returns true if this table is only a carrier, and another table gives the fault's kind.
     pub(super) fn has_no_kind(&self) -> bool {
         self.reserved_entry().is_some_and(|(kind, _)| kind.is_empty())
     }

@@ -32,7 +32,7 @@ impl Fault {
             || self.membership.is_some()
     }
 
-    /// Changes the revision that a missing key stands for, and keeps the revision of the fault.
+    /// Rewrites the key `revision` so that it means the same under the default `new` as `old`.
     fn change_default_revision(mut self, old: u32, new: u32) -> Fault {
         if self.has_revisions() {
             let revision = self.revision_key().unwrap_or(old);

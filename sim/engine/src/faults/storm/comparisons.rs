@@ -52,7 +52,7 @@ impl Storm {
         self.untested = untested;
     }
 
-    /// Describes the first comparison that no view of its nodes could be tested with.
+    /// Describes the first comparison whose field was always missing or not a number.
     pub(crate) fn comparison_error(&self, scenario: &str) -> Option<String> {
         self.untested.iter().find_map(|UntestedComparison { fault, trigger, example }| {
             let (view, test, text) =

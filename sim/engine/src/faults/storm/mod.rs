@@ -67,7 +67,7 @@ pub struct Storm {
     armed: Vec<trigger::ArmedTrigger>,
     /// The `until` triggers of active faults that have not fired.
     ending: Vec<trigger::ArmedTrigger>,
-    /// The comparisons of triggers that no view could be tested with so far.
+    /// The trigger comparisons whose field has so far been missing or not a number.
     untested: Vec<comparisons::UntestedComparison>,
     /// Faults that start when a given event's handler returns, as (event, fault) pairs in
     /// descending order.
@@ -83,7 +83,7 @@ pub struct Storm {
     speeds: ActiveSlowdowns,
 }
 
-/// A position in a run: the number of events, and that of the silent steps after the last one.
+/// A position in a run: the event count, and the number of steps since the last event.
 type Position = (u64, u64);
 
 /// The runtime state of one fault.
@@ -362,7 +362,7 @@ impl Storm {
         input: &HandlerInput,
         marks: &[&str],
     ) {
-        // Both precede the faults that begin here, which a pinned plan starts in another way.
+        // Run both checks before any fault begins here, so that a pinned plan behaves the same.
         self.test_comparisons(system, node);
         self.check_end_triggers(system, node, input, marks);
         let event_number = event.0 - self.skips.len() as u64;

@@ -165,8 +165,8 @@ pub trait System {
     fn mark_damaged(&mut self, node: NodeId) {
         let _ = node;
     }
-    /// Passes a fault to the machine of a real program. Returns why the fault has had no effect
-    /// there, if that is so. The default implementation has no machines.
+    /// Passes a fault to the machine of a real program. If the fault has had no effect there,
+    /// returns the reason. The default implementation has no machines.
     #[doc(hidden)]
     fn notify_machine(
         &mut self,

@@ -10,8 +10,8 @@ use crate::config::scenario::fault::{AtSite, BeforeSync, Point, Target, Trigger}
 use crate::config::scenario::target::Selector;
 
 impl Storm {
-    /// Returns true if a fault that is due starts to wait. The next call ends the wait,
-    /// or turns an unsuccessful wait for `across_blocks` into one for any sync.
+    /// Applies `before_sync` or `at_site` to a due fault, and returns true if it must wait. A
+    /// second call ends the wait, except that an unmet `across_blocks` falls back to any sync.
     pub(super) fn waits_first(&mut self, system: &mut dyn System, index: u32) -> bool {
         let state = &mut self.faults[index as usize];
         let has_waited = std::mem::replace(&mut state.has_waited, true);

@@ -123,7 +123,7 @@ impl Core {
         let mut warnings =
             entries.iter().map(|(_, it)| it).filter(is_reportable).cloned().collect();
         self.plan.checks.remove_allowed(&mut warnings);
-        // Even where it is allowed, this warning is what tells a discarded run from a pass.
+        // Add this warning even if it is allowed: it distinguishes a discarded run from a pass.
         warnings.extend(self.false_assumption.map(|name| ProtocolWarning {
             reason: Waiver::DiscardedRuns.name().to_string(),
             sentence: format!("the assumption `{name}` is false"),

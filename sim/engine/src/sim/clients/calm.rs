@@ -82,7 +82,7 @@ impl Core {
         let (client, now) = (waiting.client, self.now);
         let earlier = self.clients.take_abandoned(client, now);
         let waiting = waiting.starting_at(self.storm_end()).merge(earlier, now);
-        // A wait that exceeded the limit in one piece keeps running, so that its deadline is exact.
+        // Never pause an uninterrupted wait that is already overdue, or its deadline would shift.
         let Some(within) = self.progress.within else { return };
         let can_pause = waiting.idle > Span::ZERO || waiting.waited(now) <= within;
         let is_idle = can_pause && !self.clients.is_busy(client as usize);

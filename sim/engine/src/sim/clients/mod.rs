@@ -50,7 +50,7 @@ struct Client {
     /// Start conditions of the remaining operations listed in the plan.
     listed: Option<VecDeque<StartCondition>>,
     lanes: Vec<Lane>,
-    /// Includes every free lane. A lane that has become busy is removed once it is the lowest.
+    /// A superset of the free lanes. Busy lanes are removed lazily, at the top of the heap.
     free_lanes: BinaryHeap<Reverse<u32>>,
     /// Whether an arrival is waiting for the in-flight operation to end (`workload.one_at_a_time`).
     deferred: bool,
@@ -69,7 +69,7 @@ struct Client {
     /// since. The wait starts with the first abandoned operation, and has the history index of the
     /// last one.
     abandoned: Option<WaitingOperation>,
-    /// Set while `abandoned` is, if the client has had no operation in flight since this time.
+    /// When the client became idle. Set only while `abandoned` is set and nothing is in flight.
     idle_since: Option<Time>,
 }
 

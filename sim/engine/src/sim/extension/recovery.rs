@@ -26,8 +26,8 @@ use squall_check::Generate;
 /// chance, regardless of their duration.
 const FAILURES_MIN: usize = 5;
 
-/// Number of pending operations at the end of the workload from which an earlier success no longer
-/// shows that the cluster serves. One failed operation has the same effect.
+/// If this many operations after the last success are still pending when the workload ends, or if
+/// one has failed, that success no longer proves recovery.
 const RELAPSE_MIN: usize = 3;
 
 /// The first value that probes use. It is larger than any value that a workload generates, and fits

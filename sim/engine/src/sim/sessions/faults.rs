@@ -55,7 +55,7 @@ impl<M> Sessions<M> {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Begins or ends a `connection` fault on a node. Returns why it has had no effect, if so.
+    /// Begins or ends a `connection` fault on a node. If it had no effect, returns the reason.
     pub(in crate::sim) fn break_sessions(
         &mut self,
         node: NodeId,

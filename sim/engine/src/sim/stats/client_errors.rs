@@ -16,7 +16,7 @@ const MAX_KINDS: usize = 128;
 pub struct ErrorCounts {
     /// The number of all errors.
     pub total: u64,
-    /// The first kinds in the order of their keys, which does not depend on the order of runs.
+    /// The kinds with the smallest keys, so that the selection is independent of run order.
     kinds: Vec<ErrorKind>,
 }
 

@@ -111,7 +111,7 @@ impl RouteAvailability {
     }
 }
 
-/// A time in which all requests of a route failed. A longer outage is greater.
+/// A period in which all requests to a route failed. Outages are ordered by length.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Outage {

@@ -55,20 +55,20 @@ impl RequestRecord {
     }
 }
 
-/// What the input of an event is worth to a reader, apart from its notes and consequences.
+/// How an event is displayed, judged only by its input and not by its notes or effects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fold {
     /// An operation, a request with its response, a readable message or a fault.
     Shown,
     /// A retransmission, a repeated message or a lost segment, which only a story may need.
     Detail,
-    /// A packet of the request that this later event shows.
+    /// A packet that is folded into its request's row, which is at this later event.
     Into(EventId),
     /// A wake-up, a ping, a fragment, unreadable bytes, or the set-up of a connection.
     Noise,
 }
 
-/// What has started the work to which an event belongs.
+/// The root cause of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Origin {
     Unknown,
@@ -80,7 +80,7 @@ enum Origin {
 struct Entry {
     id: EventId,
     at: Time,
-    /// The event whose handler performs this effect or has sent this message. Otherwise `id`.
+    /// The event whose handler emitted this effect or message. For other events, `id` itself.
     handler: EventId,
     /// The sender and the recipient of a delivered message.
     link: Option<(NodeId, NodeId)>,
@@ -109,7 +109,7 @@ impl Folding {
             entry.fold = self.classify(event, entry.origin);
         }
         for request in requests {
-            // A response continues the work of its request, whatever has woken the server.
+            // A response inherits the origin of its request, regardless of what woke the server.
             let first = request.events.first().and_then(|id| self.entry(*id));
             entry.origin = first.map_or(entry.origin, |first| first.origin);
             let key = (request.client, request.server, request.request.clone());

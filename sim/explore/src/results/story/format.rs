@@ -172,8 +172,8 @@ fn is_alarming(line: &str) -> bool {
     ALARMING_WORDS.iter().any(|word| line.contains(word)) && !line.contains("may fail")
 }
 
-/// Returns the latest log records of an event. Of a start-up that the program survives, returns
-/// only the lines that report a problem.
+/// Returns the latest log records of an event. For a successful start-up, keeps only the output
+/// lines that report a problem.
 fn latest_logs(index: &EventIndex<'_>, id: EventId) -> Vec<String> {
     let event = index.get(id);
     let mut output = own_output(index, id);

@@ -107,7 +107,7 @@ impl<'a> EventIndex<'a> {
         self.message_row(id)
     }
 
-    /// Like [`EventIndex::row_of`], but ignores what the event's message has led to.
+    /// Like [`EventIndex::row_of`], but ignores the event's state changes, logs and notes.
     pub(super) fn message_row(&self, id: EventId) -> Option<EventId> {
         let row = if let Fold::Into(row) = self.folding.fold(id) { row } else { id };
         (self.folding.fold(row) != Fold::Noise).then_some(row)

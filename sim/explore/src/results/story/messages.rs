@@ -45,7 +45,7 @@ struct Attribution<'a> {
     senders: BTreeSet<(EventId, NodeId)>,
     /// Contents that were sent for no operation, such as heartbeats.
     background: BTreeSet<Content<'a>>,
-    /// The operation of the latest payload that each node received for one.
+    /// For each node, the operation for which it most recently received a payload.
     last_received: BTreeMap<NodeId, EventId>,
     messages: OperationMessages,
 }
@@ -144,7 +144,7 @@ impl<'a> Attribution<'a> {
             self.senders.insert((owner, content.0));
             let first = self.sent.entry(content).or_default().entry(owner).or_default();
             if matches!(event.kind, EventKind::Deliver { .. }) {
-                // The copies of a broadcast are sent at the same time, and so have equal kinds.
+                // Copies of a broadcast are not retries. They share a send time, and thus a `kind`.
                 let is_retry = |first: &EventId| self.events[first].kind != event.kind;
                 if !event.text.starts_with(RETRANSMITS) {
                     repeats = first.filter(is_retry);
@@ -168,7 +168,7 @@ impl<'a> Attribution<'a> {
                 return;
             }
             if let Some(content) = content(event) {
-                // The handshake ranks below the operation's own payloads, whatever it carries.
+                // Mark the handshake as control traffic, so that payloads are shown in preference.
                 handshake.push(OperationMessage { event: id, repeats: None, is_control: true });
                 if content.1.starts_with(CONTROL_TEXTS[0]) {
                     return self.messages.entry(owner).or_default().extend(handshake);
@@ -184,7 +184,7 @@ impl<'a> Attribution<'a> {
         last.is_none_or(|it| self.events[&now].at.since(self.events[&it.event].at) > HANDOVER)
     }
 
-    /// Chooses between the operation that caused a payload and one that has sent it before.
+    /// Attributes a payload to an operation: its cause, or an earlier one with equal content.
     fn find_owner(
         &self,
         id: EventId,

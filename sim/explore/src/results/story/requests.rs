@@ -65,7 +65,7 @@ impl<'a, 'b> Requests<'a, 'b> {
         last.into_iter().flat_map(|at| self.exchange(at)).map(|message| message.id).collect()
     }
 
-    /// Returns the exchanges that contain each of the most telling words, best first.
+    /// Returns, for each rare word that the failure quotes, the exchanges with it. Best word first.
     pub(super) fn quoted_exchanges(&self) -> Vec<Vec<EventId>> {
         let mut mentions: VecMap<&str, Vec<usize>> =
             self.quoted_words().into_iter().map(|word| (word, Vec::new())).collect();
@@ -80,8 +80,8 @@ impl<'a, 'b> Requests<'a, 'b> {
         let rare = 1..=(self.messages.len() / 4).max(4);
         let mut mentions: Vec<(&str, Vec<usize>)> =
             mentions.into_iter().filter(|(_, found)| rare.contains(&found.len())).collect();
-        // The end of the violation's message is the end of the output. A short number is more
-        // often a count than an id.
+        // Prefer words late in the violation's message, which ends with the latest output. Rank
+        // short numbers low, since they are usually counts rather than ids.
         let quoted: Vec<&str> = words(&self.index.violation.sentence).collect();
         let score = |word: &str| {
             let position = quoted.iter().rposition(|other| *other == word);
@@ -112,7 +112,7 @@ impl<'a, 'b> Requests<'a, 'b> {
         found
     }
 
-    /// Orders the exchanges of these messages: the last with a lost response, then latest first.
+    /// Orders exchanges from newest to oldest, but puts the newest with a lost message first.
     fn rank_exchanges(&self, messages: &[usize]) -> Vec<EventId> {
         let (mut first, mut rest) = (Vec::new(), Vec::new());
         for at in messages.iter().rev().take(MESSAGES_MAX) {
@@ -140,7 +140,7 @@ impl<'a, 'b> Requests<'a, 'b> {
         std::iter::once(message).chain(other).collect()
     }
 
-    /// A failed command is a client. Of two other nodes, the client is the one that sent first.
+    /// Returns true if `message` goes to the client: the failed command, or else the first sender.
     fn is_response(&self, message: &Message<'_>) -> bool {
         let ends = [message.from, message.to];
         if self.index.violation.property != ASSERTIONS && ends.contains(&self.node) {

@@ -188,14 +188,14 @@ impl<'a, 'b> Selector<'a, 'b> {
         let has_rank = |least| self.proposals.iter().any(|it| it.2 == id && it.0 <= least);
         match event.kind {
             _ if id == self.focus => true,
-            // A node's requests to itself are details of those that it serves.
+            // Omit loopback requests if there are requests between nodes to show.
             _ if self.has_only_loopback(id) == Some(true)
                 && event.logs.is_empty()
                 && self.proposals.iter().any(|it| self.has_only_loopback(it.2) == Some(false)) =>
             {
                 false
             }
-            // The row of an operation's result stands for its invocation and its request.
+            // Omit an invocation if the row with its result is shown anyway.
             EventKind::Invoke => {
                 let end = self.index.operation(id).and_then(|call| call.completed);
                 let is_shown =
@@ -395,7 +395,7 @@ impl<'a, 'b> Selector<'a, 'b> {
         let mut shown = vec![(*offending, if index.is_late { few } else { all })];
         shown.extend(repeated.take(2).map(|call| (call, all)));
         shown.extend(witnesses.iter().take(2).map(|call| (*call, few)));
-        // A witness that is still pending has had no effect yet, unlike its client's previous call.
+        // A pending witness has had no effect yet, so also show its client's previous call.
         let is_pending = |call: &&&OperationRecord| call.completed.is_none_or(|at| self.focus < at);
         if let Some(pending) = witnesses.iter().find(is_pending).filter(|_| !index.is_late) {
             let earlier = index.history.iter().filter(|call| call.invoked < pending.invoked);
@@ -429,8 +429,8 @@ impl<'a, 'b> Selector<'a, 'b> {
         }
     }
 
-    /// Without an operation to follow, proposes the latest failed request of each kind since the
-    /// first fault, and its other attempts if there are few.
+    /// If the focus is not an operation, proposes the latest failed request of each kind since the
+    /// first fault. Also proposes that request's other attempts, if there are few.
     fn propose_failed_requests(&mut self) {
         let (index, focus) = (self.index, self.focus);
         if index.operation(focus).is_some() {
@@ -679,7 +679,7 @@ fn choose_messages(
         if matches!(event.kind, EventKind::Lost { .. }) {
             return losses.insert(content(event));
         }
-        // The origins of requests are known, and need no estimate unless they are retries.
+        // Skip decoded requests, whose operation is known exactly, unless they are retries.
         let is_plain = |row| index.folding.requests(row).is_empty();
         index.message_row(message.event).is_some_and(is_plain) || is_retry(index, message)
     });

@@ -13,11 +13,11 @@ const AVAILABILITY_PROPERTIES: [&str; 4] = ["progress", "service", "serves", "fi
 
 /// A client's operations that failed in a row, up to the witness of the violation.
 pub(super) struct Outage {
-    /// The invocation of the last operation that succeeded before them.
+    /// The invocation of the last operation that succeeded before the outage.
     last_success: EventId,
-    /// The invocation of the first of them.
+    /// The invocation of the first failed operation.
     pub(super) first_failure: EventId,
-    /// The event by which the client had given up on the first of them.
+    /// The event by which the client had given up on the first failed operation.
     first_failure_end: EventId,
 }
 
@@ -30,7 +30,7 @@ pub(super) fn find_outage(index: &EventIndex<'_>, witness: EventId) -> Option<Ou
     }
     let (mut first, mut next, mut last_success) =
         (stuck, index.violation.event, EventId::BEGINNING);
-    // `serves` requires each kind of operation to succeed, and the others any operation.
+    // `serves` needs a success of each kind of operation; other properties accept any kind.
     let is_by_kind = index.violation.property == "serves";
     let is_earlier = |call: &&OperationRecord| {
         call.invoked < witness && key(call, is_by_kind) == key(stuck, is_by_kind)
@@ -53,8 +53,8 @@ fn key(call: &OperationRecord, with_kind: bool) -> (Option<&str>, Option<&str>) 
 }
 
 impl Outage {
-    /// Returns the last lasting change of state since the last success, or the fault with which
-    /// the outage began if that is later.
+    /// Returns the outage's likely cause: its last lasting state change or its first fault,
+    /// whichever is later.
     pub(super) fn find_cause(&self, index: &EventIndex<'_>) -> Option<EventId> {
         self.last_lasting_change(index).max(self.first_fault(index))
     }

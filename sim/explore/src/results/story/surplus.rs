@@ -35,8 +35,8 @@ pub(super) fn find_surplus_requests(index: &EventIndex<'_>, end: EventId) -> Vec
     found
 }
 
-/// Finds the last delivery for which none of the equal `calls` was waiting. Returns the deliveries
-/// during the oldest call that was then pending, latest first, and that call's invocation.
+/// Matches deliveries one-to-one with the identical `calls`, and finds the last unmatched one. For
+/// the oldest call then pending, returns its deliveries (latest first) and its invocation.
 fn find_surplus(
     index: &EventIndex<'_>,
     calls: &[&OperationRecord],
@@ -63,7 +63,7 @@ fn find_surplus(
     Some(during.take(DELIVERIES_MAX).chain([retried.invoked]).collect())
 }
 
-/// Returns the most common first message of `calls` that contains their last argument.
+/// Returns the request that `calls` usually cause, recognised by containing their last argument.
 fn usual_request<'a>(index: &EventIndex<'a>, calls: &[&OperationRecord]) -> Option<Request<'a>> {
     let argument = tokens(&calls.first()?.operation).skip(1).last()?;
     let first_request = |call: &&OperationRecord| {

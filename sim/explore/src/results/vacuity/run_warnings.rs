@@ -56,8 +56,8 @@ impl Coverage {
         self.apply_allow_and_deny(warnings.unwrap_or_default())
     }
 
-    /// If several runs passed and none tested anything, or most were discarded, returns their most
-    /// frequent reason.
+    /// Returns a gap if none of several passing runs tested anything, or if most were discarded.
+    /// The gap has the most frequent reason.
     pub(super) fn untested_gap(&self, all_passed: bool) -> Option<Gap> {
         let mut reasons = self.run_warnings();
         reasons.retain(is_untested);

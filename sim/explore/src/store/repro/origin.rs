@@ -48,7 +48,7 @@ pub fn regenerate_plan(subject: &dyn Subject, origin: &Origin) -> Option<Plan> {
 /// that a code change altered the run, so the pass does not show that the bug is fixed.
 #[must_use]
 pub fn is_stale(repro: &Repro, outcome: &Outcome) -> bool {
-    // The digest omits the output and the exit status of a real program.
+    // For real programs, equal digests prove nothing: they omit output and exit statuses.
     let is_recorded = repro.digest.as_ref() == Some(&outcome.digest.to_string())
         && repro.plan.config.get(CHECKSUMS_KEY).is_none();
     repro.signature.is_some() && matches!(outcome.ending, Ending::Passed) && !is_recorded

@@ -8,7 +8,7 @@ use std::fmt;
 const BOUND_RISK: f64 = 0.04;
 /// The probability that all required variants pass although they fail at the bound's rate.
 const MISS_RISK: f64 = 0.01;
-/// Bounds are multiples of one in this many, which limits the required passes to 4,603.
+/// Bounds are multiples of `1 / BOUND_STEPS`, which limits the required passes to 4,603.
 const BOUND_STEPS: u32 = 1_000;
 /// The most runs in a measurement.
 pub(crate) const MEASURED_RUNS_MAX: u32 = 2_000;
@@ -53,7 +53,7 @@ impl FailureRate {
     /// The confidence with which [`FailureRate::required_passes`] shows a fix.
     pub const CONFIDENCE: f64 = 1.0 - (BOUND_RISK + MISS_RISK);
 
-    /// Returns `None` if the counts support no bound above zero.
+    /// Computes a lower bound on the failure rate. Returns `None` if that bound is zero.
     ///
     /// A measurement ends after enough failures or at a time limit, and failing runs are shorter,
     /// so `runs` depends on the outcomes. The bound is therefore taken from a confidence sequence,

@@ -39,7 +39,7 @@ pub(super) struct CrashChoices {
 pub(super) struct CrashList {
     pub(super) choices: Vec<Choice>,
     pub(super) counts: CrashCounts,
-    /// The points that have no choice.
+    /// The crash points at which no crash is tried.
     pub(super) skipped: Vec<CrashPointResult>,
 }
 
@@ -101,8 +101,8 @@ impl CrashChoices {
         Some(survey)
     }
 
-    /// Postpones the calm of a plan whose last crash of a real program is at `at`, so that the
-    /// recovery has half as long as the base run's storm in which to crash again.
+    /// Extends the storm of real programs after a crash at `at`, so that the recovery can crash
+    /// too. At least half the length of the base run's storm then remains.
     pub(super) fn leave_time_for_recovery(&self, plan: &mut Plan, at: Time) {
         let (at, scenario) = (at.since(Time::ZERO), &mut plan.scenario);
         let storm = scenario.duration.saturating_sub(scenario.calm);

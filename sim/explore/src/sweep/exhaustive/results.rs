@@ -18,7 +18,7 @@ pub(super) struct Batch {
     excluded: BTreeMap<String, u64>,
     /// The first failure of each group and length. Its `runs` counts the others too.
     failures: BTreeMap<(String, u64), (Finding, Plan)>,
-    /// The result of the only run, if it is listed by its crash point.
+    /// The result for the table of crash points, if this is a single run with one crash.
     pub(super) point: Option<CrashPointResult>,
     pub(super) recovery: CrashCounts,
     /// Whether all of the runs were tried.

@@ -40,7 +40,7 @@ enum Rules {
 }
 
 impl Tree {
-    /// Runs the base run of a seed. The tree of real programs has no other run if `bound` is 0.
+    /// Executes a seed's base run. For real programs, a `bound` of 0 makes it the only run.
     pub(super) fn new(
         (variant, seed): (&Variant<'_>, u64),
         (options, bound): (&ExhaustiveOptions, u32),
@@ -212,7 +212,7 @@ pub(super) struct Walker<'a, 'e> {
     pub(super) level: u32,
     pub(super) should_stop: &'a dyn Fn() -> bool,
     pub(super) visit: &'a mut dyn FnMut(&Node),
-    /// The points of the last crashes in the visited runs, if those have earlier crashes.
+    /// The crash points that were found during recoveries from earlier crashes.
     pub(super) crash_counts: CrashCounts,
 }
 

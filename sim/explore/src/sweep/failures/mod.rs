@@ -23,7 +23,7 @@ use std::sync::Mutex;
 /// The name of the subdirectory.
 pub const DIRECTORY: &str = "failures";
 const INDEX_FILE: &str = "index.json";
-/// How many runs of a group are stored, if its failure is not expected and if it is.
+/// The maximum number of stored runs per group: (unexpected failure, expected failure).
 const STORED_MAX: (usize, usize) = (500, 10);
 /// Rust protocols run too fast to count every passing run, so only the first seeds are counted.
 const COUNTED_SEEDS: u64 = 10_000;
@@ -111,7 +111,7 @@ impl FailureIndex {
         self.parts(group).flat_map(|stored| &stored.runs)
     }
 
-    /// Returns what those runs have in common, or nothing if there are too few to tell.
+    /// Returns what a group's failing runs have in common, or nothing if there are too few.
     #[must_use]
     pub fn common_traits(&self, group: &Finding) -> Vec<CommonTrait> {
         let mut failing = TraitCounts::default();

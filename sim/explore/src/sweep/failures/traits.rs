@@ -9,9 +9,9 @@ use std::fmt;
 /// The number of different traits that are counted for one set of runs.
 const TRAITS_MAX: usize = 20_000;
 const FAILURES_MIN: u64 = 3;
-/// The highest probability with which chance alone may explain a difference.
+/// The largest p-value at which a difference counts as significant.
 const SIGNIFICANCE: f64 = 0.005;
-/// How many traits are listed of log templates, and of all other kinds together.
+/// The maximum number of listed traits. It applies separately to log templates and to the rest.
 const LISTED_MAX: usize = 4;
 
 /// A fact about a run.
@@ -64,7 +64,7 @@ pub struct CommonTrait {
 }
 
 impl TraitCounts {
-    /// Counts one run. Operations count only if `has_history` says that passing runs list them too.
+    /// Collects a run's traits. Uses its history only if passing runs have one (`has_history`).
     pub(super) fn of_run(run: &FinishedRun, has_history: bool) -> TraitCounts {
         let outcome = &run.report.outcome;
         let faults = || outcome.strikes.iter().filter(|fault| fault.skipped.is_none());
@@ -145,7 +145,7 @@ impl TraitCounts {
             if is_unknown || *failing < FAILURES_MIN.max(self.runs.div_ceil(2)) {
                 continue;
             }
-            // An order must also stand out among the runs that have either of its parts.
+            // An ordering must predict failure better than its operation or its fault alone.
             if let Trait::Before(operation, fault) | Trait::During(operation, fault) = key {
                 let parts = [Trait::Operation(operation.clone()), Trait::Fault(fault.clone())];
                 let mut totals = parts.iter().map(|part| (self.count(part), passes.count(part)));

@@ -33,7 +33,7 @@ const GENERATION_MAX: u64 = 256;
 const SURVEY_INTERVAL: u64 = 64;
 /// One of this many runs is a branch of an earlier one.
 const BRANCH_INTERVAL: u64 = 8;
-/// Real programs take this many branches in a row from one point, so that a snapshot pays.
+/// For real programs, the number of consecutive runs that branch from the same snapshot.
 const BRANCH_GROUP: u64 = 8;
 /// One of this many runs always has the whole calm.
 const WHOLE_CALM_INTERVAL: u64 = 8;
@@ -45,13 +45,13 @@ pub(super) struct GuidedStrategy {
     runs: u64,
     /// The timelines of the current generation, by the number of their task.
     timelines: Mutex<VecMap<u64, Timeline>>,
-    /// The whole plans of the current generation's shortened runs, by the number of their task.
+    /// The original plan of each shortened run in the current generation, by task number.
     shortened: Mutex<VecMap<u64, Plan>>,
 }
 
 /// What the faults of a plan are aimed at.
 enum Aiming {
-    /// This many moments, which may be none.
+    /// This number of notable moments, which may be 0.
     Moments(u32),
     /// The rare sites of real programs.
     Sites,
@@ -84,7 +84,7 @@ impl GuidedStrategy {
         })
     }
 
-    /// Returns the common point of the task's group, if that is a group of branches.
+    /// Returns the point from which this task and its neighbours branch, if they do.
     fn shared_branch_point(&self, task: Task) -> Option<BranchPoint<'_>> {
         let known = &self.variants[task.lane];
         let group = task.number / self.variants.len() as u64 / BRANCH_GROUP;

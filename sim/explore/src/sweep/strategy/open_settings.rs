@@ -143,7 +143,7 @@ impl Variation<'_> {
             degrade.latency = Some(Latency::Uniform(range));
             self.record("network.latency", &range);
         }
-        // TCP hides both from real programs.
+        // Skip these settings for real programs, since TCP would hide their effects.
         if !self.planner.subject().capabilities().retransmits {
             let share = Ratio::ppm(10_000 << self.stream.below(5));
             if self.varies_link("duplication") {

@@ -13,7 +13,7 @@ use squall_engine::plan::Plan;
 use squall_engine::scenario::{Roster, ScenarioError};
 use squall_engine::sim::ChoicePoint;
 
-/// Of this many consecutive seeds of a shard, each unguided strategy gets one.
+/// Each unguided strategy gets one of every `CYCLE` consecutive seeds of a shard.
 const CYCLE: u64 = 16;
 
 /// Divides the seeds among the uniform, swarm, PCT and guided strategies. The guided one learns
@@ -21,7 +21,7 @@ const CYCLE: u64 = 16;
 pub(super) struct PortfolioStrategy<'a> {
     swarm: SwarmStrategy<'a>,
     guided: GuidedStrategy,
-    /// For each variant, whether its scenario leaves open the delays that PCT adds.
+    /// For each variant, whether PCT may add delays, because the scenario does not set them.
     allows_pct: Vec<bool>,
 }
 

@@ -15,8 +15,8 @@ use squall_engine::units::{Span, SpanRange};
 
 const SERIES_MAX: usize = 16;
 
-/// Returns true for a series of crashes. Does nothing if no chaos fault in `plan` or `spare` has a
-/// single target.
+/// Replaces the chaos by a series, and returns true if that consists of crashes. Does nothing
+/// unless a chaos fault in `plan` or `spare` has a single target.
 pub(super) fn replace_by_series(
     plan: &mut Plan,
     spare: &[Fault],
@@ -71,7 +71,7 @@ pub(super) fn replace_by_series(
     has_crashes
 }
 
-/// Returns a leader's role that only the kind of `node` has, since `[chaos]` may spare other kinds.
+/// Returns a leader role that is unique to the kind of `node`, so it cannot hit a spared kind.
 fn leader_role(plan: &Plan, roster: &Roster, node: &str) -> Option<&'static str> {
     let own_kind = roster.kind_of(roster.find(node)?)?;
     LEADER_ROLES.iter().copied().find(|role| {

@@ -8,7 +8,7 @@ use squall_engine::units::Span;
 
 /// A short calm is this many times shorter than the scenario's.
 const DIVISOR: u64 = 5;
-/// Short runs are given up if more than one in this many had to be repeated.
+/// Shortening stops if more than `1 / REPEAT_ODDS` of the short runs needed a full rerun.
 const REPEAT_ODDS: u64 = 5;
 
 /// How the short runs of one scenario have ended.
@@ -19,7 +19,7 @@ pub(super) struct ShortCalm {
 }
 
 impl ShortCalm {
-    /// Returns the time to cut from the calm of `plan`, if that is likely to pay.
+    /// Returns the time to cut from the calm of `plan`, or `None` if cutting is not worthwhile.
     pub(super) fn saving(&self, plan: &Plan) -> Option<Span> {
         let saving = plan.scenario.calm.saturating_sub(plan.scenario.calm / DIVISOR);
         let pays =
@@ -40,7 +40,7 @@ pub(super) fn cut_calm(plan: &Plan, saving: Span) -> Plan {
     let mut short = plan.clone();
     short.scenario.duration = plan.scenario.duration.saturating_sub(saving);
     short.scenario.calm = plan.scenario.calm.saturating_sub(saving);
-    // A client that is stuck for the whole short calm must lead to the whole run.
+    // Tighten `progress_within`, so that a stuck client fails and triggers the full run.
     let limit = short.scenario.calm.saturating_sub(short.scenario.calm / 16);
     short.checks.progress_within = plan.checks.progress_within.map(|within| within.min(limit));
     short

@@ -53,8 +53,8 @@ pub(super) fn aim_at_sites(
     }
 }
 
-/// In half of the plans for a single node, replaces the chaos by many short stalls, which let
-/// threads race. Returns false if it has not; `[chaos]` must allow such a stall at any syscall.
+/// Replaces the chaos by many short thread stalls, and returns true if it has. This applies to half
+/// of the single-node plans whose `[chaos]` allows stalls at any syscall.
 pub(super) fn replace_by_even_stalls(
     subject: &dyn Subject,
     plan: &mut Plan,

@@ -42,12 +42,12 @@ struct NodeProgress {
     has_been_ready: bool,
     /// When the node first became ready after its latest boot.
     booted_at: Option<Span>,
-    /// The first node of the same kind.
+    /// Identifies the node's kind, by the first node of that kind.
     kind: Option<NodeId>,
     /// When the node was first allowed to start its program.
     started_at: Option<Span>,
     has_ready_condition: bool,
-    /// The way in which the program has become ready, if later starts need not repeat it.
+    /// Set if the program counts as ready immediately after later boots.
     shortcut: Option<Shortcut>,
 }
 
@@ -128,7 +128,7 @@ impl AssignedCommand {
         self.suite.is_some()
     }
 
-    /// Returns how the request table lists the command's requests, if it does.
+    /// Returns the command's category in the request table, or `None` for a setup command.
     pub(crate) fn source(&self) -> Option<Source> {
         match self.purpose {
             CommandPurpose::Setup => None,
@@ -163,13 +163,13 @@ pub(crate) struct ClusterProgress {
     /// readiness timeout.
     stall_timeout: Span,
     default_command_timeout: Span,
-    /// What `checks.responds_within` still needs of the drivers with `every`.
+    /// Why `checks.responds_within` still needs requests from the repeating drivers.
     demand: Demand,
     /// The value of [`ResponseLimits::total`], or zero.
     recovery: Span,
     /// How long ordinary tests may fail after the faults.
     test_recovery: Option<Span>,
-    /// The total time under faults, and when that last grew.
+    /// The total time during which faults were active, and the time of its last increase.
     fault_time: (Span, Time),
     /// Warnings about what may be a failure but was accepted, each with its reason code.
     pub(crate) doubts: Vec<(&'static str, String)>,

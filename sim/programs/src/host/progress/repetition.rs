@@ -12,14 +12,14 @@ impl ClusterProgress {
         self.time_at(latest)
     }
 
-    /// Notices a fault that lasts into the calm, by the total time under faults.
+    /// Records when the total fault time last grew, to detect faults that last into the calm.
     pub(crate) fn record_fault_time(&mut self, total: Span) {
         if self.fault_time.0 < total {
             self.fault_time = (total, self.time());
         }
     }
 
-    /// Returns the time from which there is no fault and no booting node, as far as is known yet.
+    /// Returns the current estimate of when all faults and boots are over.
     pub(crate) fn quiet_since(&self) -> Time {
         let booted =
             if self.has_booting_node() { self.time() + Span::secs(1) } else { self.last_boot() };
@@ -52,7 +52,7 @@ impl ClusterProgress {
     }
 
     pub(crate) fn set_demand(&mut self, demand: Demand) {
-        // Only a run of a driver that began after the faults has sent all of its requests since.
+        // Each driver must start again after the faults, so that all of its routes are retried.
         let faults_end = self.origin.unwrap_or_default() + self.faults_end();
         let is_early = |it: &AssignedCommand| it.every.is_some() && it.last_start < faults_end;
         let is_partial = self.has_booting_node() || self.assignments.iter().any(is_early);
@@ -63,7 +63,7 @@ impl ClusterProgress {
         self.storm.max(self.last_boot().since(Time::ZERO))
     }
 
-    /// Returns the time from which a driver's start is its last one.
+    /// Returns the time at or after which each repeating driver must start one last time.
     fn last_start_due(&self) -> Option<Span> {
         let faults_end = self.faults_end();
         let due = match self.demand {

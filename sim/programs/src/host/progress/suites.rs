@@ -79,7 +79,7 @@ impl ClusterProgress {
         }
     }
 
-    /// Returns true if a test has passed after the faults, or has failed after its time to recover.
+    /// Returns true if a test has passed after the faults, or still fails after its recovery time.
     pub(crate) fn has_verdict(&self, suite: &Suite) -> bool {
         let allowance = if suite.failure.is_some() { self.test_recovery } else { None };
         let due = self.quiet_since() + allowance.unwrap_or_default();

@@ -31,7 +31,7 @@ pub(super) struct Slot {
     starts: Option<SpanRange>,
     /// The last round for which `is_wanted` has been decided.
     round: Option<u64>,
-    /// Whether the command starts as soon as the running ones allow it.
+    /// Whether the command is waiting to start once no running command excludes it.
     is_wanted: bool,
 }
 
@@ -51,7 +51,7 @@ pub(super) struct Template {
 }
 
 impl Template {
-    /// Returns how much longer the cluster may go without progress before `setup_complete`.
+    /// Returns the extra stall timeout that applies when waiting for `setup_complete`.
     pub(super) fn setup_timeout(&self) -> Span {
         if self.awaits_setup { TIMEOUT } else { Span::ZERO }
     }
@@ -250,8 +250,8 @@ impl ClusterProgress {
         }
     }
 
-    /// Returns true if a final command does not run, because the other one does or because a driver
-    /// has not completed.
+    /// Returns true if a final command is skipped. `finally_` is skipped if a driver was
+    /// interrupted. `eventually_` is skipped unless a driver was, or the run kills its drivers.
     pub(super) fn is_skipped(&self, command: &AssignedCommand) -> bool {
         let is_interrupted = self.template.interruption.is_some();
         match command.role() {
@@ -266,8 +266,8 @@ impl ClusterProgress {
         command.slot.is_none() || !self.lacks_load()
     }
 
-    /// Returns true if no driver of the template has started, or no anytime command of a template
-    /// without drivers.
+    /// Returns true if none of the template's drivers has started. If it has no drivers, its
+    /// anytime commands count instead.
     pub(super) fn lacks_load(&self) -> bool {
         let has_drivers = self.assignments.iter().any(AssignedCommand::is_test_driver);
         let is_load = |it: &&AssignedCommand| {

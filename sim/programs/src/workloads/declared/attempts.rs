@@ -32,7 +32,7 @@ pub(super) struct Journal {
     pub(super) records: Vec<Record>,
     by_request: BTreeMap<(Process, u64), usize>,
     successes: VecMap<String, Vec<usize>>,
-    /// Whether a final check has got the history, which a delayed request must not extend.
+    /// Whether the history was passed to a final check, after which late requests are refused.
     is_closed: bool,
 }
 
@@ -50,7 +50,7 @@ pub(super) struct Record {
     has_failed: bool,
     /// The result of the first successful attempt.
     pub(super) result: Option<Box<CallResult>>,
-    /// The result of a later attempt, if that is different.
+    /// The result of a later attempt, if it differs from `result`.
     pub(super) other_result: Option<Value>,
 }
 

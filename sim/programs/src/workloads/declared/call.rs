@@ -39,7 +39,7 @@ pub(super) enum Arg {
     Value(Value),
     /// A text of this many bytes.
     Size(u32),
-    /// The result of the call `id`. If that has none, the latest result of the same operation.
+    /// The result of the call `id`, or if it has none, the latest result of the operation `of`.
     Result {
         of: String,
         id: u64,
@@ -75,13 +75,13 @@ impl Call {
         Value::Object(args).to_string()
     }
 
-    /// Returns the result `value`, which a built-in client has decoded as `model`.
+    /// Builds an answer from the raw result `value` and its decoded form `model`.
     pub(super) fn answer(&self, value: Value, model: Answer) -> Answer {
         let (name, model) = (self.name.clone(), Some(model));
         Answer::Declared(Box::new(CallResult { name, model, value, duplicate: None }))
     }
 
-    /// Returns the result `value`, which the model reads as `ok`.
+    /// Builds an answer from the raw result `value`, and decodes `ok` as the model's result.
     pub(crate) fn decode(&self, value: Value, ok: &Value) -> Result<Answer, &'static str> {
         let mut result =
             CallResult { name: self.name.clone(), model: None, value, duplicate: None };
@@ -108,7 +108,7 @@ impl CallResult {
     }
 }
 
-/// Returns the name that the key `model` has for an operation of a model.
+/// Returns an operation's name as it is written in the scenario key `model`.
 pub(super) fn model_name(operation: &Operation) -> String {
     wire::encode(operation)["op"].as_str().unwrap_or_default().to_string()
 }

@@ -14,7 +14,7 @@ use squall::prelude::*;
 
 /// The smallest id of a final read or a recovery probe. It fits in an `i32`.
 pub(super) const FIRST_FINAL_ID: u64 = 1_000_000_000;
-/// The difference between the `unique` arguments of one call, which exceeds every id.
+/// The spacing of one call's `unique` arguments. It exceeds every call id, to avoid collisions.
 const UNIQUE_STEP: u64 = 10_000_000_000;
 /// One in this many idempotent calls is sent twice.
 const TWICE_ODDS: u64 = 4;

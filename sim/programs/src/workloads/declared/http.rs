@@ -40,14 +40,14 @@ fn percent_encode(value: &Value) -> String {
     text
 }
 
-/// Formats a value as JSON. The template has the quotes of a string.
+/// Formats a value as JSON, but omits a string's quotes, which the template supplies.
 fn escape_json(value: &Value) -> String {
     let text = value.to_string();
     if value.is_string() { text[1..text.len() - 1].to_string() } else { text }
 }
 
 impl Declaration {
-    /// Returns the name of each placeholder, after the key in which it occurs.
+    /// Returns all placeholders, as pairs of (scenario key, placeholder name).
     pub(super) fn placeholders(&self) -> Vec<(&'static str, String)> {
         let mut names = Vec::new();
         let headers = self.headers.values().map(|value| ("headers", Some(value)));
@@ -141,7 +141,7 @@ impl DeclaredWorkload {
     }
 }
 
-/// Converts a result to the type of the call's model. `is_selected` means that `result` chose it.
+/// Decodes a result for the call's model. `is_selected` means that the key `result` extracted it.
 pub(super) fn decode_value(call: &Call, value: Value, is_selected: bool) -> Outcome<Answer> {
     let ok = match &call.model {
         None => Value::Null,

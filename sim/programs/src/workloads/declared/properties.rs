@@ -22,7 +22,7 @@ impl DeclaredWorkload {
         let acknowledged = history.operations.iter().filter(|entry| entry.answer().is_some());
         let mut due: BTreeSet<u64> =
             acknowledged.filter_map(|entry| Some(entry.operation.call()?.id)).collect();
-        // An operation that was given a result may have deleted what that identifies.
+        // Skip calls whose result was passed to a later write, which may have deleted the object.
         for record in journal.records.iter().filter(|it| !self.is_reader(&it.call.name)) {
             for id in &record.sources {
                 due.remove(id);

@@ -17,7 +17,7 @@ use squall::engine::scenario::{Document, Scenario, ScenarioError};
 use squall::prelude::Generate;
 use std::mem::discriminant;
 
-/// Gives a scenario that leaves the number of clients open the fewest that a run can draw.
+/// Sets `cluster.clients` to `MIN_CLIENTS` if a scenario with declared operations omits it.
 pub(crate) fn with_default_clients(document: &Document) -> Result<Document, ScenarioError> {
     let mut document = document.clone();
     if !document.has_key(&["config", "operations"]) {

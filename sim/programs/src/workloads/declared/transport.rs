@@ -1,5 +1,5 @@
 //! Sends declared operations over the connections of the built-in clients. An operation without
-//! `http` or `command` is the client's own request for its `model`.
+//! `http` or `command` uses the client's default request for its `model`.
 
 use super::DeclaredWorkload;
 use super::call::{Args, Call, call_of, model_name, plain_text};

@@ -13,8 +13,8 @@ use squall::prelude::*;
 use std::collections::BTreeMap;
 
 pub(super) const MIN_CLIENTS: u32 = 2;
-/// Every this many seeds, one has heavy load and no chaos. With a random choice, a short range of
-/// seeds could have no fault at all.
+/// One in this many seeds has heavy load and no chaos. These seeds are evenly spaced, since a
+/// random choice could leave a short range of seeds without any fault.
 const HEAVY_INTERVAL: u64 = 8;
 /// The number of operations in a run with heavy load, which bounds its cost.
 const HEAVY_OPERATIONS: u64 = 1000;
@@ -139,7 +139,7 @@ fn draw_mix(declarations: &Declarations, seed: u64) -> BTreeMap<String, u32> {
     mix
 }
 
-/// Returns the simplest value of an argument. For a number, values closer to `arg` follow.
+/// Returns shrinking candidates for an argument: the simplest value, then numbers nearer `arg`.
 fn simplify_argument(arg: &Arg, argument: &Argument) -> Vec<Arg> {
     let (low, high) = argument.bounds().unwrap_or_default();
     let simplest = 0.clamp(low, high);

@@ -33,7 +33,7 @@ pub struct Browser<'a> {
     baseline: String,
     known: KnownFailures,
     pub(crate) group: usize,
-    /// The selected failure, while the failures of the group are listed.
+    /// The index of the selected failure, or `None` while the list shows groups.
     pub(crate) failure: Option<usize>,
     /// The failure and the repro to which `preview` belongs.
     previewed: Option<(Failure, PathBuf)>,
@@ -221,7 +221,7 @@ impl<'a> Browser<'a> {
         true
     }
 
-    /// Keeps the current preview for later. Returns true if that of `wanted` was kept earlier.
+    /// Caches the current preview and switches to `wanted`. Returns true on a cache hit.
     fn switch_preview(&mut self, wanted: Option<(Failure, PathBuf)>) -> bool {
         let kept = self.recent.iter().position(|(key, _)| Some(key) == wanted.as_ref());
         let next = match kept {
@@ -237,7 +237,7 @@ impl<'a> Browser<'a> {
         kept.is_some()
     }
 
-    /// Loads the selected run. Returns true while that changes the screen.
+    /// Starts or polls the loading of the selected run. Returns true if a redraw is needed.
     fn poll_preview(&mut self, timeout: Duration) -> bool {
         let wanted = self.selected().map(|(_, it)| (it.clone(), it.repro().to_path_buf()));
         if let Some((_, path)) = wanted.clone()

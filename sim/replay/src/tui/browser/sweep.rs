@@ -29,9 +29,9 @@ pub(crate) struct Group {
     /// The number of all runs of the group's scenario.
     scenario_runs: u64,
     pub(crate) common: Vec<CommonTrait>,
-    /// The repros of `findings`, followed by the runs as they were found.
+    /// The repros of `findings`, followed by the original, unshrunk runs.
     pub(crate) failures: Vec<Failure>,
-    /// The seeds of the runs as they were found.
+    /// The seeds of the original, unshrunk runs.
     seeds: VecSet<u64>,
 }
 
@@ -53,7 +53,7 @@ impl Failure {
         sentence: &str,
     ) -> Failure {
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-        // A later sweep gives the name of a group's repro to another run.
+        // Add a suffix, since a later sweep may reuse the name of a group's repro.
         let run =
             if path.parent() == Some(dir) { format!("-{seed}-{events}") } else { String::new() };
         let small_path = dir.join(DIRECTORY).join(format!("{stem}{run}-small.json"));

@@ -29,7 +29,7 @@ pub(crate) struct ColumnLayout {
     /// Index of the first visible lane.
     pub(crate) first: usize,
     visible_count: usize,
-    /// Whether a row names its ends, because lanes would leave too little room for its text.
+    /// Whether rows name their sender and recipient, because there is no room to draw lanes.
     pub(crate) has_names: bool,
     pub(crate) text: u16,
     pub(crate) right: u16,

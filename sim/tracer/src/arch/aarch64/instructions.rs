@@ -40,7 +40,7 @@ struct Sequence {
     is_whole_loop: bool,
 }
 
-/// Returns the sequence that `code` begins, or begins within.
+/// Finds the LL/SC sequence that contains the first instruction of `code`, if any.
 fn find_sequence(code: &[u8]) -> Option<Sequence> {
     let mut kinds = (0..).step_by(4).zip(words(code).take(CODE_BYTES / 4).map(decode)).peekable();
     let has_load = kinds.next_if(|(_, kind)| *kind == Kind::LoadExclusive).is_some();

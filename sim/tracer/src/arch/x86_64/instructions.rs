@@ -8,7 +8,7 @@ use crate::ptrace::Tracee;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-/// As much code as the shortest instruction has.
+/// A byte array with the size of the shortest instruction.
 pub(crate) type CodeUnit = [u8; 1];
 
 const INT3: u8 = 0xcc;

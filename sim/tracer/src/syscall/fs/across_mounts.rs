@@ -94,7 +94,7 @@ fn check_may_change(caller: &Status, location: &Location) -> Result<(), Failure>
     Ok(())
 }
 
-/// Checks a file's mode. `wanted` has the permissions in the bits for others.
+/// Checks the caller's access to a file. `wanted` is an `rwx` mask from 0 to 7.
 fn check_access(caller: &Status, file: &Stat, wanted: u32) -> Result<(), Failure> {
     let granted = if file.st_uid == caller.fuid {
         file.st_mode >> 6

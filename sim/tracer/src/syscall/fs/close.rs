@@ -134,9 +134,9 @@ pub(super) fn after_removal(node: &mut Node, file: &OpenFile) {
     }
 }
 
-/// Records the closes of a process that has been removed. `closing` is empty if the process was not
-/// the single target of a SIGKILL. A file then counts as closed if [`Node::held_files`] shows that,
-/// or once nobody can write to it.
+/// Records the files that an exited process has closed. After a SIGKILL to several processes,
+/// `closing` is empty. A file then counts as closed once its holders in [`Node::held_files`] are
+/// gone, or once no process has it open for writing.
 pub(crate) fn after_exit(node: &mut Node, pid: Tid, closing: Closing) {
     closing.apply(node, pid);
     let is_released = |file: &mut HeldFile| {

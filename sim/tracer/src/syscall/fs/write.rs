@@ -123,8 +123,8 @@ pub(in crate::syscall) fn write_file(
         sync::warn_if_in_image(cx, fd, file)?;
     }
     cx.node.inject_io_error(cx.pid, fd, Access::Write)?;
-    // A thread can be delayed after a write only if it stops there. Whether the disk tracks the
-    // file must not decide that, or `inspect` and a pinned plan would have another run.
+    // If delays are injected, always stop after the write, since a delay needs that stop. `inspect`
+    // and pinned plans may track other files, which must not change the run.
     let needs_result = cx.node.storage.tracks_contents(key_of(file)) || cx.node.injects_delays();
     if !needs_result && sync_mode(cx, file, rwf_flags).is_none() {
         // Updating the times before the write avoids a second ptrace-stop. Linux also updates them

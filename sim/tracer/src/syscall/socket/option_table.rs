@@ -46,7 +46,7 @@ pub(super) fn stored(level: i32, name: i32) -> Option<Stored> {
     })
 }
 
-/// Returns the value of a refused option, which is the only one that a program may set.
+/// Returns the default of an unsupported option. Setting any other value is refused.
 pub(super) fn fixed_value(level: i32, name: i32) -> i32 {
     match (level, name) {
         (SOL_SOCKET, libc::SO_PEEK_OFF | libc::SO_MAX_PACING_RATE) => -1,

@@ -44,7 +44,7 @@ impl TryFrom<ClocksFile> for Clocks {
 }
 
 impl Clocks {
-    /// Returns clocks that agree with each other, and keep the date: certificates depend on it.
+    /// Returns settings without skew or drift. Keeps the start date, which certificates need.
     #[doc(hidden)]
     #[must_use]
     pub fn synchronized(&self) -> Clocks {

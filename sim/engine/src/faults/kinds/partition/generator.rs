@@ -128,7 +128,7 @@ fn generate_partition(
             let nodes = budget.acquire_all_one_at_a_time(at, until)?;
             shape_among(nodes.iter().map(name).collect())
         }
-        // These shapes block links of every node.
+        // These shapes affect every node, so they cannot honour `budget.spare`.
         Shape::MajoritiesRing | Shape::RandomGraph if !stage.spared.is_empty() => None,
         Shape::MajoritiesRing | Shape::RandomGraph => {
             budget.acquire_exclusive(at, until).then(|| Partition::from_shape(shape))

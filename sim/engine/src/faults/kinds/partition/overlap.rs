@@ -29,8 +29,8 @@ fn fixed_members(selector: Selector<'_>, roster: &Roster) -> Option<Vec<NodeId>>
     }
 }
 
-/// Returns true if every group names this kind or zone beside other members. Such groups say
-/// explicitly that those nodes reach every side.
+/// Returns true if `selector` is a kind or zone that every group lists along with other members.
+/// Such an overlap is deliberate: those nodes reach all sides.
 fn is_shared_set(text: &String, selector: Selector<'_>, groups: &[Vec<String>]) -> bool {
     matches!(selector, Selector::Kind(_) | Selector::Zone(_))
         && groups.iter().all(|group| group.len() > 1 && group.contains(text))

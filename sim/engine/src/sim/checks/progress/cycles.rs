@@ -46,7 +46,7 @@ impl Action {
         if names.len() > MAX_NAMES {
             return format!("one of {} participants ({})", names.len(), self.role);
         }
-        // A name such as `broker1` already says what a node without a role is.
+        // Omit the role if it adds nothing to the names, as in `broker1 (broker)`.
         let is_evident = matches!(self.role.as_str(), "node" | "client")
             || names.iter().all(|name| name.starts_with(&self.role));
         let role = if is_evident { String::new() } else { format!(" ({})", self.role) };

@@ -75,7 +75,7 @@ pub(in crate::sim) struct WaitingOperation {
     /// The time at which the client started waiting, or the start of the fault-free final phase if
     /// that is later.
     pub(in crate::sim) since: Time,
-    /// The time since then in which the client had no operation in flight.
+    /// The part of the wait during which the client had no operation in flight.
     pub(in crate::sim) idle: Span,
     pub(in crate::sim) client: u32,
     /// The operation's index in the history.

@@ -1,6 +1,6 @@
-//! Decides the progress of clients that end a run unanswered, but were too often idle to have
-//! waited for the whole limit. One lost message leaves a client in that state, and so does a
-//! deadlock, so each of them repeats its last operation for the rest of its limit.
+//! Probes the clients that have no response at the end of a run, but have not yet waited for all of
+//! `progress_within`. The cause may be one lost message or a deadlock. To tell which, each such
+//! client retries its last operation for the remaining time.
 //!
 //! Invariant: these probes run after the outcome is built, and affect only the progress verdict.
 //! They are in no trace, digest or history, where a repeated write could mislead other checks.
@@ -45,7 +45,7 @@ impl Core {
             && !self.violation.as_ref().is_some_and(has_precedence)
     }
 
-    /// Returns the suspect whose limit ends first if probing began at `start`, and that time.
+    /// Returns the earliest deadline and its suspect's index, if probing begins at `start`.
     fn next_probe_deadline(&self, start: Time) -> Option<(Time, usize)> {
         let (end, within) = (Time::ZERO + self.plan.scenario.duration, self.progress.within?);
         let left = |it: &Suspect| within.saturating_sub(it.waiting.waited(end));
