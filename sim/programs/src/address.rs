@@ -22,7 +22,7 @@ pub(crate) const PROBE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 1, 255, 254);
 #[derive(Default)]
 pub(crate) struct Addresses {
     fixed: VecMap<NodeId, Ipv4Addr>,
-    /// The current address of each node that has a fixed address or has moved.
+    /// The addresses of fixed or moved nodes. `published` has what their names resolve to.
     current: VecMap<NodeId, Ipv4Addr>,
     published: VecMap<NodeId, Ipv4Addr>,
     aliases: Vec<(NodeId, String)>,

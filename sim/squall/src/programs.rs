@@ -279,8 +279,7 @@ impl Results {
         let mut lines = vec![self.stderr.trim_end().to_string()];
         let failed = self.records.iter().filter(|run| run["kind"] == "run" && run["exit"] != 0);
         for run in failed.take(MAX_LISTED_RUNS) {
-            // For a stale repro, the verdict comes from a rerun rather than from its own passing
-            // run.
+            // For a stale repro, the verdict comes from a rerun, not from its own passing run.
             let reruns = [&run["delayed"], &run["variants"]["failure"], &run["original"]];
             let run = reruns.into_iter().find(|rerun| !rerun.is_null()).unwrap_or(run);
             let violation = &run["violation"];

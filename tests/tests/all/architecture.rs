@@ -1,4 +1,4 @@
-//! Checks the dependencies between workspace crates, and that ARCHITECTURE.md lists them correctly.
+//! Checks the dependencies between workspace crates, and that dependencies.md lists them correctly.
 //!
 //! A new dependency between crates must be allowed in this file before it can be merged.
 
@@ -86,7 +86,7 @@ fn crates_use_only_allowed_dependencies() {
 
 #[test]
 fn architecture_doc_matches_dependency_graph() {
-    let page = read("ARCHITECTURE.md");
+    let page = read("tests/tests/all/dependencies.md");
     let (_, list) = page.split_once("```dependencies\n").expect("a dependency list");
     let (list, _) = list.split_once("```").expect("a closing code fence");
     let documented: BTreeMap<String, Vec<String>> =
@@ -94,7 +94,7 @@ fn architecture_doc_matches_dependency_graph() {
     assert_eq!(documented, dependency_graph());
 }
 
-/// Parses a line of the dependency list in ARCHITECTURE.md, such as `engine → check`.
+/// Parses a line of the dependency list in dependencies.md, such as `engine → check`.
 fn parse_dependency_line(line: &str) -> (String, Vec<String>) {
     let (name, dependencies) = line.split_once('→').expect("an arrow in each line");
     let names = dependencies.split(',').map(|name| name.trim().to_string());

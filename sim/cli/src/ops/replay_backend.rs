@@ -53,8 +53,7 @@ impl<'a> ReplayBackend<'a> {
         let mut run = self.load_file(&trace, &mut Vec::new()).ok()?;
         let (path, _) = find_sibling_repro(&trace, &run.recording.header.plan)?;
         if let Ok((subject, stored)) = repro_file::read(self.catalogue, &path) {
-            // Use the repro's plan, whose paths are resolved for this host, so that what-ifs can
-            // run.
+            // What-ifs need the repro's plan, whose paths are resolved for this host.
             run.recording.header.plan = stored.repro.plan;
             run.code = Some((subject, stored.repro.origin));
         }

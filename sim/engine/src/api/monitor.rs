@@ -3,6 +3,9 @@
 //! A monitor sees only nodes that are at rest, meaning that all effects of their last handler have
 //! been applied. Its access is read-only. It may keep its own state, but it cannot generate random
 //! numbers or affect the run.
+//!
+//! If a node crashes before it is at rest, no monitor sees its new state. Disks are always visible.
+//! Only fault triggers see a node between its handler and that handler's effects.
 
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, NodeId, Time};

@@ -1,5 +1,7 @@
 //! Runs the machine of a real program while the program is paused or down. See
 //! [`MachineInput`]. Nothing here is used for nodes that are Rust values.
+//!
+//! Packets and timers then go to `Host::run_machine`, so that peers still see ACK, FIN and RST.
 
 use super::core::Core;
 use super::{InFlight, Scheduled, Sim};

@@ -3,6 +3,9 @@
 //!
 //! Invariant: a step executes only the next scheduled entry, so an observer between two steps sees
 //! every node at the same simulated time. A run is a loop over [`Sim::step`].
+//!
+//! Deliveries and effects that no reader observes take a fast path. The golden digests check that
+//! both paths agree.
 
 mod checks;
 mod choice_points;

@@ -1,4 +1,6 @@
 //! Runs a plan again without its faults, to see whether they are what caused a failure.
+//!
+//! The subject does this before it reports an outage, so every command gets the same verdict.
 
 use super::plan_config::STRACE_KEY;
 use crate::health::{Findings, Topic};

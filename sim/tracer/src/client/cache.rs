@@ -20,7 +20,7 @@ const TREE_SHARE: u64 = 8;
 /// The time to copy a small node. It is also the estimate until a copy has been timed.
 const COPY_TIME_MIN: Duration = Duration::from_millis(15);
 /// At a known branch point, a snapshot is taken if repeating the requests costs this many times as
-/// much as a copy. The next factor applies elsewhere.
+/// much as a copy. `PATH_FACTOR` applies elsewhere.
 const BRANCH_FACTOR: u32 = 2;
 const PATH_FACTOR: u32 = 8;
 

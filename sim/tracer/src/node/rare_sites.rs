@@ -2,6 +2,9 @@
 //! threads or a fault can intervene there.
 //!
 //! A site is a syscall with its call stack, or the template of a line of output.
+//!
+//! These stalls depend only on `limits.stall_rare`. A fault with `at_site` merely waits for one, so
+//! pinning it keeps the digest, and a plan contains no code address.
 
 use super::Node;
 use super::descriptors::File;

@@ -2,6 +2,8 @@
 //!
 //! The kernel connects their locks, Unix sockets, FIFOs and inotify watches, but only the simulator
 //! can wake a node. A node that uses one of these therefore asks to run at regular intervals.
+//!
+//! No other state of two nodes bypasses the simulator. A run with it uses no `PrefixCache`.
 
 use super::{Node, WaitKey};
 use crate::net::SECOND;

@@ -69,7 +69,7 @@ pub(super) enum Import {
 pub(super) type Imports = BTreeMap<PathBuf, Import>;
 
 /// Finds the absolute paths in `words`, and selects the host files to copy or mount for them. With
-/// `mounts_trees`, directories are always mounted, even likely data directories.
+/// `mounts_trees`, directories are mounted rather than copied, even likely data directories.
 pub(super) fn select(words: &[String], host: &Snapshot, mounts_trees: bool) -> Imports {
     let is_separator = |c: char| c.is_whitespace() || "=:,;'\"".contains(c);
     let parts = words.iter().flat_map(|word| word.split(is_separator).chain([word.as_str()]));

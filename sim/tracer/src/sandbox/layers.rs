@@ -1,4 +1,6 @@
 //! A writable overlay of a tmpfs on a directory of the cache: an image, or a copy of host files.
+//!
+//! A container's root and its `mounts` are such overlays. Only its `volumes` are in the disk model.
 
 use super::host::{Host, create_directory};
 use super::mounts;

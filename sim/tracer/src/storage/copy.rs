@@ -66,8 +66,7 @@ impl TreeCopy {
         self.complete(from, &stat, to, keys)
     }
 
-    /// Copies a directory's entries, and any file's attributes last, so entries do not inherit
-    /// them.
+    /// Copies a file's entries, if any, before its attributes, which entries would inherit.
     fn complete(&mut self, from: &Path, stat: &Stat, to: &Path, keys: &mut Keys) -> Copied<()> {
         let (kind, new) = (FileType::from_raw_mode(stat.st_mode), fs::lstat(to)?);
         keys.insert(FileKey::of(stat), FileKey::of(&new));

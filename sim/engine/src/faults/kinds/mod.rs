@@ -2,8 +2,8 @@
 //! budget limits that it counts against, how `[chaos]` generates it, and how it is injected and
 //! undone.
 //!
-//! To add a kind, create a file here and add a line to both lists of `added kinds`. ARCHITECTURE.md
-//! has the full recipe.
+//! To add a kind, create a file here and add a line to both lists of `added kinds`.
+//! `sim/squall/docs/contributing.md` has the full recipe.
 
 mod address;
 mod buffering;

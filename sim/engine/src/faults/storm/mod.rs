@@ -3,6 +3,9 @@
 //! The injector is independent of protocols and message types, and acts on the cluster through the
 //! [`System`] trait. Each fault has its own random streams, so randomising its start time, targets
 //! or duration affects nothing else. Faults end when the fault-free final phase (the calm) begins.
+//!
+//! The budget is checked when a fault begins. A fault that would exceed it is skipped, and an event
+//! records the skip.
 
 mod budget;
 mod comparisons;
