@@ -152,8 +152,19 @@ pub fn verify(
     Ok(Verification { verdict, failure: same_failure.or(other_failure), runs, passed, before })
 }
 
-/// Reruns a plan with its history if no operation succeeded but some were pending. These may have
-/// succeeded in the run's extension, which the statistics omit.
+/// Returns how many variants of each family fit the budget for Rust nodes, from the cost of one.
+fn affordable_rounds(executor: &mut Executor<'_>, variants: &Variants<'_>) -> u32 {
+    if executor.subject().starts_programs() || !variants.families.contains(&Family::Fresh) {
+        return 0;
+    }
+    let plan = variants.plan(Family::Fresh, Sample::Verification, 0);
+    let Ok(run) = plan.and_then(|plan| executor.run_without_history(plan, None)) else { return 0 };
+    let cost = executor.subject().cost(run.report.outcome.events);
+    (RUST_FRESH_COST / cost.max(1)).min(RUST_ROUNDS_MAX) as u32
+}
+
+/// Repeats a run with its history if all its operations may have succeeded in its extension, which
+/// the statistics omit.
 fn add_late_results(
     executor: &mut Executor<'_>,
     run: FinishedRun,
@@ -170,7 +181,9 @@ struct Verifier<'a> {
     variants: &'a Variants<'a>,
     before: Option<FailureRate>,
     required_passes: u32,
-    /// The number of variants that are drawn round-robin from all families.
+    /// The number of variants of each family.
+    rounds: u32,
+    /// The number of variants for which the families take turns.
     shared_runs: u32,
     runs: u32,
     passed: u32,

@@ -73,7 +73,7 @@ impl Probe<'_> {
 }
 
 impl Run {
-    /// Returns all that a node printed, printed_by, however the run ended.
+    /// Returns all that a node printed, however the run ended.
     pub(crate) fn raw_output(&self, node: &str) -> String {
         fs::read_to_string(self.kept.join("printed").join(node)).unwrap_or_default()
     }
