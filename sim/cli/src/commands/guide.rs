@@ -196,17 +196,21 @@ fn render_table(rows: &[&str]) -> Vec<String> {
     let rows: Vec<Vec<String>> =
         rows.iter().filter(|row| !row.starts_with("|--")).map(cells).collect();
     let last = rows[0].len() - 1;
-    let width = |column: usize| {
-        let lengths =
-            rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count());
+    let column = |index: usize| rows.iter().filter_map(move |row| row.get(index));
+    let width = |index: usize| {
+        let lengths = column(index).map(|cell| cell.chars().count());
         lengths.max().unwrap_or(0).min(MAX_COLUMN_WIDTH)
+    };
+    let longest_word = |index: usize| {
+        let words = column(index).flat_map(|cell| cell.split(' '));
+        words.map(|word| word.chars().count()).max().unwrap_or(0)
     };
     let mut widths: Vec<usize> = (0..last).map(width).collect();
     let used = |widths: &[usize]| 2 + widths.iter().map(|width| width + 2).sum::<usize>();
     while used(&widths) + width(last).min(MAX_COLUMN_WIDTH / 3) > WIDTH
-        && let Some(widest) = widths.iter_mut().max()
+        && let Some(index) = (0..last).max_by_key(|&at| (widths[at] > longest_word(at), widths[at]))
     {
-        *widest -= 1;
+        widths[index] -= 1;
     }
     widths.push(WIDTH - used(&widths));
     let mut out = Vec::new();
@@ -301,6 +305,14 @@ mod tests {
             let wide: Vec<&str> = prose.filter(|line| line.chars().count() > WIDTH).collect();
             assert_eq!(wide, Vec::<&str>::new(), "{name}");
         }
+    }
+
+    #[test]
+    fn table_column_is_as_wide_as_its_longest_word() {
+        let (word, prose) = ("w".repeat(40), "some prose ".repeat(8));
+        let row = format!("| {word} | {prose} | {prose} | {prose} |");
+        let lines = render_table(&["| a | b | c | d |", &row]);
+        assert_eq!(lines[0].find('b'), lines[2].find("some"));
     }
 
     #[test]
