@@ -5,7 +5,7 @@ use crate::needs;
 use crate::project::{self, host_path};
 use squall::engine::subject::PlanError;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 /// The `PATH` of every node.
@@ -50,10 +50,11 @@ pub(crate) fn resolve_path(path: &str, scenario_dir: &Path) -> PathBuf {
     if !host_path(path).exists() && host_path(&beside).exists() { beside } else { path.into() }
 }
 
-/// Searches the user's `PATH` for `program`. Returns `None` if the nodes' `PATH` already has it.
+/// Returns the absolute path of `program` on the user's `PATH`, or `None` if `program` is a path or
+/// the nodes' `PATH` already has it.
 #[expect(clippy::disallowed_methods, reason = "the result goes into the plan, before any run")]
-pub(crate) fn locate_on_user_path(program: &str) -> Option<PathBuf> {
-    if locate(program).is_some() {
+pub(crate) fn locate_on_user_path(program: &str) -> Option<String> {
+    if program.contains('/') || locate(program).is_some() {
         return None;
     }
     let directories = match project::archive() {
@@ -61,7 +62,8 @@ pub(crate) fn locate_on_user_path(program: &str) -> Option<PathBuf> {
         None => std::env::split_paths(&std::env::var_os("PATH")?).collect(),
     };
     let mut candidates = directories.iter().map(|it| it.join(program));
-    candidates.find(|path| host_path(path).is_file() && is_executable(&host_path(path)))
+    let path = candidates.find(|it| host_path(it).is_file() && is_executable(&host_path(it)))?;
+    Some(std::path::absolute(path).ok()?.to_string_lossy().into_owned())
 }
 
 /// Returns the command `words` with a plan's paths for the executable and for the host's scripts.
@@ -70,7 +72,7 @@ pub(crate) fn resolve_command(
     words: &[String],
     program: &Program,
     scenario_dir: &Path,
-) -> io::Result<Vec<String>> {
+) -> Vec<String> {
     let is_host_script = |word: &str| {
         program.working_dir.is_none()
             && has_script_extension(word)
@@ -78,7 +80,7 @@ pub(crate) fn resolve_command(
     };
     let mut command = words.to_vec();
     if program.has_image() {
-        return Ok(command);
+        return command;
     }
     for (index, word) in command.iter_mut().enumerate() {
         if needs::has_placeholder(word) || word.starts_with('/') {
@@ -86,13 +88,13 @@ pub(crate) fn resolve_command(
         }
         if index == 0 && !word.contains('/') {
             if let Some(path) = locate_on_user_path(word) {
-                *word = std::path::absolute(path)?.to_string_lossy().into_owned();
+                *word = path;
             }
         } else if (index == 0 || is_host_script(word)) && !program.provides(word) {
             *word = project::plan_path(&resolve_path(word, scenario_dir));
         }
     }
-    Ok(command)
+    command
 }
 
 /// Returns true if the executable `word` is on the node's disk or in its image, not on the host.

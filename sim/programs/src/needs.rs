@@ -54,7 +54,8 @@ impl Need {
             (None, None, _) => vec![cache_dir(name)],
             (None, Some(_), Some(pattern)) => matching_paths(pattern),
             (None, Some(_), None) => {
-                let program = locate(&self.has).or_else(|| locate_on_user_path(&self.has))?;
+                let program = locate(&self.has)
+                    .or_else(|| locate_on_user_path(&self.has).map(PathBuf::from))?;
                 program.parent().map(Path::to_path_buf).into_iter().collect()
             }
         };

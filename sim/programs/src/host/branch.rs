@@ -124,11 +124,11 @@ fn find_program(name: &str) -> Result<String, PlanError> {
     let Some(path) = locate_on_user_path(name) else {
         return check_installed(name).map(|()| name.to_string());
     };
-    match PRIVATE_DIRECTORIES.iter().find(|directory| path.starts_with(directory)) {
+    match PRIVATE_DIRECTORIES.iter().find(|directory| Path::new(&path).starts_with(directory)) {
         Some(private) => {
             Err(PlanError(format!("{name} is in {private}, which nodes do not share")))
         }
-        None => Ok(path.to_string_lossy().into_owned()),
+        None => Ok(path),
     }
 }
 

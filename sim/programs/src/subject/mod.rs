@@ -2,6 +2,7 @@
 
 mod checksums;
 mod control;
+mod detectors;
 mod inspect;
 mod load_generators;
 mod moving;
@@ -475,9 +476,11 @@ fn resolve_host_files<P: ProgramProtocol>(
     let roster = Roster::new(&scenario.cluster, &[]);
     let mut base = serde_json::to_value(config).map_err(|error| invalid(error.to_string()))?;
     plan_config::resolve_paths::<P>(&mut base, config, &roster, scenario_dir)?;
-    let mut configs = vec![base.clone()];
+    let (mut configs, mut on_path) = (vec![base.clone()], Vec::new());
+    moving::add_path_lookups(&P::programs(config), &roster, &mut on_path);
     for overrides in plan_config::restart_overrides(scenario) {
         let effective = parse(&merge_config(&base, overrides))?;
+        moving::add_path_lookups(&P::programs(&effective), &roster, &mut on_path);
         let mut table = Value::from_iter(overrides.clone());
         plan_config::resolve_paths::<P>(&mut table, &effective, &roster, scenario_dir)?;
         *overrides = serde_json::from_value(table).map_err(|error| invalid(error.to_string()))?;
@@ -516,7 +519,7 @@ fn resolve_host_files<P: ProgramProtocol>(
     }
     debug_assert!(base.get(CHECKSUMS_KEY).is_none(), "`[config]` has a key that plans reserve");
     base[CHECKSUMS_KEY] = Value::from_iter(checksums);
-    moving::record_host(&mut base);
+    moving::record_host(&mut base, on_path);
     plan_config::add_defaults(&mut base, scenario, &P::programs(config));
     Ok(base)
 }

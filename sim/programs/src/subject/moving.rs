@@ -2,13 +2,16 @@
 
 use super::checksums::{MOUNT_PREFIX, cached_checksum, mount_key};
 use super::plan_config::{CHECKSUMS_KEY, SplitPlan};
-use super::{ProgramSubject, all_configs, packing};
+use super::{ProgramSubject, all_configs, detectors, packing};
+use crate::config::Config;
+use crate::executable::{locate, locate_on_user_path};
 use crate::host::ProgramProtocol;
 use crate::needs::edit_strings;
 use crate::project::{self, PLACE, SOURCE_KEY};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use squall::engine::plan::Plan;
+use squall::engine::scenario::Roster;
 use squall::engine::subject::{PlanError, Portability, RecordFn, ReproParts};
 use squall_tracer::portability::{DYNAMIC_LOADER, has_cpuid_faulting, host_facts};
 use std::collections::BTreeMap;
@@ -32,6 +35,30 @@ pub(super) struct RecordedHost {
     /// The project, if the scenario has spelled out its absolute path.
     #[serde(skip_serializing_if = "Option::is_none")]
     directory: Option<String>,
+    /// The programs that the scenario names without a path, and that were on the user's `PATH`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    on_path: Vec<String>,
+    /// The runtime checks in the programs, which `squall verify` expects in later builds too.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    detectors: Vec<String>,
+}
+
+impl RecordedHost {
+    fn of(config: &Value) -> RecordedHost {
+        RecordedHost::deserialize(&config[HOST_KEY]).unwrap_or_default()
+    }
+}
+
+/// Adds the programs that `config`, before its paths are resolved, takes from the user's `PATH`.
+pub(super) fn add_path_lookups(config: &Config, roster: &Roster, found: &mut Vec<String>) {
+    for (kind, words) in config.all_commands(roster) {
+        if config.programs.get(kind).is_some_and(|program| !program.has_image())
+            && let Some(path) = words.first().and_then(|name| locate_on_user_path(name))
+            && !found.contains(&path)
+        {
+            found.push(path);
+        }
+    }
 }
 
 fn has_images(config: &Value) -> Vec<bool> {
@@ -50,18 +77,23 @@ fn current_facts(config: &Value) -> BTreeMap<String, String> {
     facts
 }
 
-pub(super) fn record_host(config: &mut Value) {
+pub(super) fn record_host(config: &mut Value, on_path: Vec<String>) {
     let directory = project::directory().display().to_string();
     let text = without_records(config);
+    let spelled_out = on_path.iter().fold(text.clone(), |text, path| text.replace(path, ""));
     // Ignore top-level paths such as `/srv`, and containers: there the path may be the node's.
     let is_named = directory.matches('/').count() > 1
         && !has_images(config).contains(&true)
-        && replace_directory(&text, &directory, "") != text;
+        && replace_directory(&spelled_out, &directory, "") != spelled_out;
+    let files = config[CHECKSUMS_KEY].as_object().into_iter().flat_map(|table| table.keys());
+    let detectors = files.flat_map(|path| detectors::find(path)).collect();
     config[HOST_KEY] = json!(RecordedHost {
         architecture: (ARCH != DEFAULT_ARCHITECTURE).then(|| ARCH.to_string()),
         facts: current_facts(config),
         relative_paths: named_files(config, &text).iter().all(|path| path.starts_with(PLACE)),
         directory: is_named.then_some(directory),
+        on_path,
+        detectors,
     });
 }
 
@@ -197,6 +229,26 @@ fn move_absolute_paths(repro: &mut ReproParts<'_>, files: &[String]) -> Option<S
     Some(format!("using {file} by its absolute path, and not the one in the current directory"))
 }
 
+/// Looks up the programs from the user's `PATH` again, as the scenario would. Returns notes for the
+/// user, and the paths that the plan now has.
+fn repeat_path_lookups(plan: &mut Plan) -> (Vec<String>, Vec<String>) {
+    let (mut notes, mut paths) = (Vec::new(), Vec::new());
+    for old in RecordedHost::of(&plan.config).on_path {
+        let name = old.rsplit('/').next().unwrap_or_default();
+        let in_system = || Some(locate(name)?.display().to_string());
+        let Some(new) = locate_on_user_path(name).or_else(in_system) else {
+            notes.push(format!("{name} is not on your PATH, where the repro found {old}"));
+            continue;
+        };
+        if new != old {
+            edit_plan(plan, &|text| if text == old { new.clone() } else { text.to_string() });
+            notes.push(format!("using {new} from your PATH in place of {old}"));
+        }
+        paths.push(new);
+    }
+    (notes, paths)
+}
+
 impl<P: ProgramProtocol> Portability for ProgramSubject<P> {
     fn relocate(&self, mut repro: ReproParts<'_>, path: &Path) -> Vec<String> {
         if let Some(source) = repro.plan.config[SOURCE_KEY].as_str().map(PathBuf::from) {
@@ -209,15 +261,19 @@ impl<P: ProgramProtocol> Portability for ProgramSubject<P> {
             }
         }
         set_source(&mut repro, None);
+        let (mut notes, on_path) = repeat_path_lookups(repro.plan);
         let text = without_records(&repro.plan.config) + &json!(repro.plan.faults).to_string();
         let (own, absolute): (Vec<_>, Vec<_>) = named_files(&repro.plan.config, &text)
             .into_iter()
+            .filter(|it| !on_path.contains(it))
             .partition(|it| it.starts_with(PLACE));
         if let Some(project) = find_project(&own, path) {
             set_source(&mut repro, Some(&project));
-            return vec![format!("using the project in {}", project.display())];
+            notes.push(format!("using the project in {}", project.display()));
+        } else {
+            notes.extend(move_absolute_paths(&mut repro, &absolute));
         }
-        move_absolute_paths(&mut repro, &absolute).into_iter().collect()
+        notes
     }
 
     fn read_archive(&self, archive: &Path) -> Result<String, PlanError> {
@@ -237,13 +293,14 @@ impl<P: ProgramProtocol> Portability for ProgramSubject<P> {
         let _files = project::enter(&plan.config)?;
         check_architecture(plan)?;
         let (split, mut plan) = (SplitPlan::new(plan)?, plan.clone());
-        record_host(&mut plan.config);
+        let on_path = RecordedHost::of(&plan.config).on_path;
+        record_host(&mut plan.config, on_path);
         packing::pack(&plan, &split, &all_configs::<P>(&split.plan), archive, record)
     }
 
     fn host_differences(&self, plan: &Plan) -> Vec<String> {
         let _files = project::enter(&plan.config);
-        let recorded = RecordedHost::deserialize(&plan.config[HOST_KEY]).unwrap_or_default();
+        let recorded = RecordedHost::of(&plan.config);
         let describe = |(name, here): (String, String)| {
             let old = recorded.facts.get(&name).filter(|old| **old != here)?;
             Some(format!("this host differs in its {name}: {here}; recorded with {old}"))

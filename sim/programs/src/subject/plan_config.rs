@@ -163,7 +163,7 @@ pub(super) fn resolve_paths<P: ProgramProtocol>(
     let locate = |error: io::Error| InvalidSetting::new(&["config"], error.to_string());
     for (pointer, kind, words) in commands {
         if let Some((slot, program)) = table.pointer_mut(&pointer).zip(config.programs.get(kind)) {
-            *slot = resolve_command(words, program, scenario_dir).map_err(locate)?.into();
+            *slot = resolve_command(words, program, scenario_dir).into();
         }
     }
     if let Some(Value::String(keep)) = table.get_mut("keep") {

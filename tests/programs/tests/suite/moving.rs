@@ -3,12 +3,14 @@
 use crate::harness::{TRIAL, TmpDir, compiled};
 use serde_json::Value;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
 tests![
     repro_runs_the_project_of_the_current_directory,
     absolute_paths_fall_back_to_the_current_directory,
+    programs_on_the_path_are_looked_up_again,
     regression_test_fails_if_its_repro_cannot_run,
     nodes_see_a_fixed_machine,
     repro_of_another_architecture_is_refused,
@@ -52,6 +54,7 @@ impl Checkouts {
         let mut command = Command::new(TRIAL);
         command.args(arguments.split(' ')).current_dir(self.path(directory));
         command.env("CHECKOUT", directory);
+        command.env("PATH", format!("{}/tools:/usr/bin:/bin", self.path(directory).display()));
         let output = command.env("XDG_CACHE_HOME", self.path("cache")).output().unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(
@@ -96,6 +99,22 @@ fn absolute_paths_fall_back_to_the_current_directory() {
     fs::remove_dir_all(top.path("old")).unwrap();
     let text = top.check("new", "run ../r.json", 1, "using the current directory in place of");
     assert!(text.contains("second checkout"), "{text}");
+}
+
+fn programs_on_the_path_are_looked_up_again() {
+    let top = Checkouts::new("path", "command = ['my-server']");
+    for checkout in ["old", "new"] {
+        let program = format!("{checkout}/tools/my-server");
+        top.write(&program, &format!("#!/bin/sh\necho {checkout} build; exit 3"));
+        fs::set_permissions(top.path(&program), fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    top.check("old", PIN, 1, "old build");
+    assert!(!top.check("old", "run ../r.json", 1, "old build").contains("squall: "));
+    let text = top.check("new", "run ../r.json", 1, "new build");
+    assert!(text.contains("new/tools/my-server from your PATH in place of"), "{text}");
+    assert!(text.contains("new/tools/my-server has changed"), "{text}");
+    top.write("other/file", "");
+    top.check("other", "run ../r.json", 1, "my-server is not on your PATH");
 }
 
 fn regression_test_fails_if_its_repro_cannot_run() {
