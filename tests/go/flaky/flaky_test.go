@@ -47,3 +47,51 @@ func TestSubtestPatternAndCoverageProfileAreKept(t *testing.T) {
 		t.Errorf("the profile is %q", text)
 	}
 }
+
+// inModule returns a function that runs a command in a new module, after writing its test file.
+func inModule(t *testing.T) func(tests string, words ...string) *exec.Cmd {
+	directory, cache := t.TempDir(), t.TempDir()
+	return func(tests string, words ...string) *exec.Cmd {
+		files := map[string]string{
+			"go.mod":     "module it\ngo 1.26\n",
+			"it_test.go": "package it\nimport \"testing\"\nvar n int\n" + tests,
+		}
+		for name, text := range files {
+			if err := os.WriteFile(filepath.Join(directory, name), []byte(text), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if words[0] == "go" {
+			words = append(words, "-vet=off", "-exec=squall exec --seeds=2 --out="+cache)
+		}
+		command := exec.Command(words[0], words[1:]...)
+		command.Dir = directory
+		return command
+	}
+}
+
+func TestBuildWithoutTheFailedCheckIsNotFixed(t *testing.T) {
+	const racy = "func TestOld(t *testing.T) { c := make(chan int); go func() { n++; close(c) }(); n++; <-c }"
+	run := inModule(t)
+	repro := expect(t, run(racy, "go", "test", "-race"), 1, `replay: squall run (.*)`)[1]
+	verify := []string{"squall", "verify", "--for=1ns", repro}
+	expect(t, run(racy, "go", "test"), 0, "ok")
+	expect(t, run(racy, verify...), 4, "lacks Go's race detector in it.test")
+	for tests, message := range map[string]string{
+		"func TestNew(t *testing.T) {}":           "no longer exists",
+		"func TestOld(t *testing.T) { t.Skip() }": "is skipped",
+		"func TestOld(t *testing.T) {}":           "time ran out",
+	} {
+		expect(t, run(tests, "go", "test", "-race"), 0, "ok")
+		expect(t, run(tests, verify...), 4, message)
+	}
+}
+
+func TestJSONHasAResultForEachTest(t *testing.T) {
+	const tests = `func TestFirst(t *testing.T) { n = 1 }
+		func TestSecond(t *testing.T) { _ = 1 / n }
+		func TestThird(t *testing.T) { _ = 1 / n }`
+	expect(t, inModule(t)(tests, "go", "test", "-json"), 1, `"pass".*"Test":"TestFirst"`,
+		`"fail".*"Test":"TestSecond"`, `"fail".*"Test":"TestThird"`, `"fail","Package":"it","Elapsed"`,
+		"pass --together")
+}

@@ -5,7 +5,7 @@ use crate::host::console::{Console, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::limits::job_count;
 use crate::ops::measuring::{format_measure_command, store_measurement};
-use crate::ops::{inputs, repro_file, scenario_edits};
+use crate::ops::{inputs, lost_checks, repro_file, scenario_edits};
 use crate::options::{LimitArgs, heading};
 use crate::output::formatting::{format_count, shell_quote_path};
 use serde_json::{Value, json};
@@ -199,7 +199,12 @@ impl Case<'_> {
             (self.stop)()
         });
         console.show_progress("");
-        let result = result?;
+        let mut result = result?;
+        if result.failure.is_none()
+            && let Some(reason) = lost_checks::find(&mut self.executor, &self.repro)
+        {
+            result.verdict = Verdict::Vacuous(reason);
+        }
         let file = result.failure.as_ref().map(|failure| self.save(failure)).transpose()?;
         self.print_result(&result, file.as_deref(), console)
     }
@@ -279,7 +284,16 @@ impl Case<'_> {
                 let headline = violation.sentence.lines().next().unwrap_or_default();
                 console.print_line(&format!("  {headline}"))?;
             }
+            if file == Some(self.path) {
+                self.note_unchanged_programs(console)?;
+            }
             console.print_line(&format!("{}   {again}", paint.bold("again")))?;
+        } else if result.verdict == Verdict::Fixed {
+            let risk = 1.0 - FailureRate::CONFIDENCE;
+            let percent = 100.0 * (1.0 - risk.powf(1.0 / f64::from(result.passed)));
+            console.print_line(&format!(
+                "  a rate below {percent:.1}% is still possible; a longer search can reveal a partial fix"
+            ))?;
         } else if result.verdict == Verdict::Unmeasured
             || result.verdict == Verdict::OutOfTime && verify::needs_measuring(&self.repro)
         {
@@ -287,5 +301,16 @@ impl Case<'_> {
             console.print_line(&format!("  on a build that has the bug, run: {command}{flags}"))?;
         }
         Ok(exit)
+    }
+
+    /// Names the repro's programs if none has changed, since the user may have forgotten to build.
+    fn note_unchanged_programs(&self, console: &mut Console<'_>) -> Result<(), CliError> {
+        let commands = self.executor.subject().commands(&self.repro.plan);
+        if commands.iter().all(|command| command.changed_files.is_empty()) {
+            for command in commands.iter().map(repro_file::format_command) {
+                console.print_line(&format!("  same build as recorded, {command}"))?;
+            }
+        }
+        Ok(())
     }
 }

@@ -7,6 +7,7 @@ use serde_json::Value;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
 use squall_explore::repro::{Origin, StoredRepro};
+use squall_explore::shrink::diff_settings;
 use std::path::Path;
 
 /// Gives a repro the programs' settings that have changed in its file, and adds a note. If the
@@ -29,13 +30,15 @@ pub(crate) fn apply(
     let edited = Origin { text: text.to_string(), ..repro.origin.clone() };
     let Some(old) = repro_file::regenerate_plan(subject, &repro.origin) else { return };
     let test = |plan: &Plan| if subject.starts_programs() { test_of(plan) } else { plan.clone() };
-    let new = repro_file::regenerate_plan(subject, &edited);
-    let Some(new) = new.filter(|new| test(new) == test(&old)) else {
-        repro.notes.push(format!(
-            "{file} has another test or is invalid, so the repro keeps all of its recorded settings"
-        ));
-        return;
+    let kept = "so the repro keeps all of its recorded settings";
+    let Some(new) = repro_file::regenerate_plan(subject, &edited) else {
+        return repro.notes.push(format!("{file} is invalid, {kept}"));
     };
+    if test(&new) != test(&old) {
+        let changes = diff_settings(&test(&old), &test(&new));
+        let first = changes.first().map_or("its faults or load", |change| &change.key);
+        return repro.notes.push(format!("{file} has changed the test, in {first}, {kept}"));
+    }
     let (old, new, mut keys) = (&old.config["programs"], &new.config["programs"], Vec::new());
     if old != new {
         merge(old, new, &mut repro.repro.plan.config["programs"], "", &mut keys);

@@ -16,6 +16,7 @@ tests![
     extra_syscall_does_not_move_later_stalls,
     rust_tests_continue_after_a_crash_and_a_hang,
     repro_can_be_packed_and_its_fix_verified,
+    renamed_test_is_not_fixed,
     replay_has_the_same_date_and_size_of_environment,
     bad_options_are_one_error,
 ];
@@ -151,6 +152,23 @@ fn repro_can_be_packed_and_its_fix_verified() {
     fs::write(project.0.join("fixed"), "").unwrap();
     project.squall(0, &["verify", found.repro()]);
     project.squall(1, &["run", archive]);
+}
+
+fn renamed_test_is_not_fixed() {
+    let project = Project::new("renamed");
+    let build = |test: &str| {
+        fs::write(project.0.join("it.rs"), format!("#[test] {test}")).unwrap();
+        let mut rustc = Command::new("rustc");
+        rustc.current_dir(&project.0).args(["--test", "-Cstrip=debuginfo", "it.rs"]);
+        assert!(rustc.status().unwrap().success());
+    };
+    build("fn old() { std::process::exit(3) }");
+    let found = project.squall(3, &["exec", "--no-stalls", "--seeds=4", "./it"]);
+    found.assert_has("run this before it: ");
+    build("fn new() { std::process::exit(3) }");
+    project.squall(4, &["verify", "--for=1ns", found.repro()]).assert_has("no longer exists");
+    build("fn old() {}");
+    project.squall(4, &["verify", "--for=1ns", found.repro()]).assert_has("time ran out");
 }
 
 fn replay_has_the_same_date_and_size_of_environment() {

@@ -72,7 +72,8 @@ impl Project {
 
 fn edit_that_changes_random_numbers_still_fails() {
     let project = Project::new("edit");
-    project.expect("verify it.json", 1, "STILL FAILS: a rerun of the repro");
+    let text = project.expect("verify it.json", 1, "STILL FAILS: a rerun of the repro");
+    assert!(text.contains("same build as recorded, node: /"), "{text}");
     let hides_failure = |draws| {
         project.build(&format!("-DDRAWS={draws}"));
         project.squall("run it.json --once --json").0 == 0
@@ -109,9 +110,13 @@ fn edited_settings_of_a_program_apply_unless_the_test_has_changed() {
     };
     project.store_rate(0.5);
     edit(&format!("{}/ticket", project.0.display()), "sleep', 'infinity");
-    project.expect("verify it.json", 0, "using what has changed in it.toml: node.command");
+    let text = project.expect("verify it.json", 0, "has changed in it.toml: node.command");
+    // Thirty passes: 1 - 0.05^(1/30).
+    assert!(text.contains("a rate below 9.5% is still possible"), "{text}");
     edit("100ms", "1ms");
-    project.expect("verify it.json", 1, "keeps all of its recorded settings");
+    project.expect("verify it.json", 1, "scenario.duration, so the repro keeps all of its");
+    edit("format = 1", "format");
+    project.expect("verify it.json", 1, "it.toml is invalid");
 }
 
 fn invalid_input_is_rejected() {

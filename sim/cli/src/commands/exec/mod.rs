@@ -4,7 +4,6 @@
 //! so that a panic or a hang hides no other test, and a repro contains only one.
 
 mod files;
-mod harness;
 mod runner;
 mod scenario;
 
@@ -12,19 +11,23 @@ use crate::catalogue::Catalogue;
 use crate::host::console::{Console, ignore_broken_pipe};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::limits::{SearchLimits, job_count};
+use crate::ops::measuring::format_measure_command;
+use crate::ops::test_harness::{Harness, redirect_go_outputs};
 use crate::ops::{inputs, repro_file};
 use crate::options::{SearchArgs, heading};
 use crate::output::formatting::{format_count, shell_quote};
 use files::Store;
-use harness::Harness;
 use runner::{Failure, Runner, Trial, Unit};
 use scenario::Template;
 use squall_engine::run::Ending;
 use squall_explore::prefix_cache::PrefixCache;
 use squall_explore::repro::{FailureRate, Family, StoredRepro};
+use squall_explore::verify::needs_measuring;
 use std::ops::RangeInclusive;
 
 const RATE_RUNS_MAX: u64 = 2_000;
+/// What `go test -json` passes to a test binary.
+const GO_JSON_FLAG: &str = "-test.v=test2json";
 
 /// Arguments of `squall exec`.
 #[derive(Clone, Debug, clap::Args)]
@@ -106,7 +109,7 @@ pub(crate) fn exec(
     let (mut command, harness) = (options.command.clone(), Harness::detect(&program));
     command[0] = program.to_string_lossy().into_owned();
     if harness == Some(Harness::Go) {
-        store.outputs = harness::redirect_go_outputs(&mut command);
+        store.outputs = redirect_go_outputs(&mut command);
     }
     options.outputs.iter().try_for_each(|path| store.add_output(path, &directory))?;
 
@@ -136,9 +139,17 @@ pub(crate) fn exec(
     if keep.is_some() && tests.is_empty() && shown.plan.seed != first.plan.seed {
         runner.run(&whole, shown.plan.seed, keep.as_deref())?;
     }
-    print_output(shown, console)?;
+    if command.iter().any(|word| word == GO_JSON_FLAG) && !tests.is_empty() {
+        print_json_outputs(&first, &failures, console)?;
+    } else {
+        print_output(shown, console)?;
+    }
     for (failure, runs) in &failures {
         report_failure(failure, *runs, &mut runner, &store, console)?;
+        let always_fails = failure.first.has_verdict() && failure.seeds.len() as u64 == *runs;
+        if always_fails && first.exit_code == 0 && !tests.is_empty() {
+            console.eprint_line("  if it needs the tests before it, pass --together");
+        }
     }
     store.deliver_outputs(console)?;
     if has_more_runs {
@@ -180,6 +191,24 @@ fn list_failures<'a>(whole: &Unit<'a>, tests: &[Unit<'a>]) -> Vec<(Failure, u64)
         all.extend(own.into_iter().map(|failure| (failure, unit.runs())));
     }
     all
+}
+
+/// Prints the run of the whole binary, and one of each further failing test. As with `go test
+/// -count`, a test can then have several results.
+fn print_json_outputs(
+    whole: &Trial,
+    failures: &[(Failure, u64)],
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let mut printed = vec![whole];
+    print_output(whole, console)?;
+    for (Failure { first, .. }, _) in failures {
+        if printed.iter().all(|trial| trial.plan != first.plan) {
+            printed.push(first);
+            print_output(first, console)?;
+        }
+    }
+    Ok(())
 }
 
 fn print_output(trial: &Trial, console: &mut Console<'_>) -> Result<(), CliError> {
@@ -228,10 +257,14 @@ fn report_failure(
     if !is_repeated {
         console.eprint_line("  warning: a second run differed, so this failure may not replay");
     }
+    let measure = format_measure_command(&path, console);
     let (program, path) = (console.program.clone(), shell_quote(&path));
     console.eprint_line(&format!("  replay: {program} run {path}"));
     if first.has_verdict() {
         console.eprint_line(&format!("  why:    {program} explain {path}"));
+        if needs_measuring(&stored) {
+            console.eprint_line(&format!("  to verify a fix later, run this before it: {measure}"));
+        }
     } else if matches!(first.outcome.ending, Ending::Undecided(_)) {
         console.eprint_line("  next:   pass --yield-at POINT, or a longer --handler-timeout");
     }

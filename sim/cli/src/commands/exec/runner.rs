@@ -1,8 +1,8 @@
 //! Runs commands with many seeds, and counts their failures.
 
-use super::harness::failed_go_tests;
 use super::scenario::Template;
 use crate::host::exit::{CliError, Exit};
+use crate::ops::test_harness::failed_go_tests;
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::sorted::sort_small_by_key;

@@ -4,6 +4,7 @@ use super::ExecArgs;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::ops::inputs::parse_duration;
+use crate::ops::test_harness::EXEC_SCENARIO;
 use crate::output::toml::{quote, quote_all};
 use squall_engine::scenario::Document;
 use squall_engine::subject::{Planner, Subject};
@@ -11,7 +12,6 @@ use squall_explore::repro::Origin;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-const NAME: &str = "exec";
 /// The variables that differ between two commands of a shell, or name a directory to write to.
 const DROPPED_VARIABLES: [&str; 6] = ["_", "OLDPWD", "SHLVL", "TMPDIR", "GOTMPDIR", "GOCOVERDIR"];
 /// The variables that `go test` and cargo set. A replay from a shell needs their values.
@@ -79,9 +79,10 @@ impl<'a> Template<'a> {
         let text =
             format!("{}\nname = {}\ncommand = {}\n", self.text, quote(name), quote_all(&words));
         let sets = self.sets.clone();
-        let mut document = Document::parse(NAME, &text)?;
+        let mut document = Document::parse(EXEC_SCENARIO, &text)?;
         sets.iter().try_for_each(|set| document.set(set))?;
-        let origin = Origin { scenario: NAME.to_string(), seed: String::new(), sets, text };
+        let origin =
+            Origin { scenario: EXEC_SCENARIO.to_string(), seed: String::new(), sets, text };
         Ok((Planner::new(self.subject, document)?, origin))
     }
 }

@@ -277,7 +277,10 @@ fn check_stale_repro<'a>(
 fn changed_settings(case: &RunCase<'_>, plan: &Plan) -> Vec<SettingChange> {
     let planner = repro_file::planner_from_origin(case.subject, &case.origin);
     let original = planner.and_then(|planner| planner.plan(case.origin.seed.parse().ok()?).ok());
-    original.map(|original| diff_settings(&original, plan)).unwrap_or_default()
+    let mut changes = original.map(|original| diff_settings(&original, plan)).unwrap_or_default();
+    // The host's facts are no settings, and `note_host_differences` reports them.
+    changes.retain(|change| !change.key.starts_with("config.host"));
+    changes
 }
 
 /// Prints the verdict of a run. For a stale repro, prints the verdict of its deciding rerun.

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+/// The name of the scenarios that `squall exec` generates.
+pub(crate) const EXEC_SCENARIO: &str = "exec";
 /// The flags of Go's `testing` that name a file to write.
 const GO_OUTPUT_FLAGS: [&str; 7] = [
     "coverprofile",
@@ -17,14 +19,14 @@ const RUST_VALUE_OPTIONS: [&str; 7] =
     ["--skip", "--test-threads", "--color", "--format", "--logfile", "--shuffle-seed", "-Z"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Harness {
+pub(crate) enum Harness {
     Go,
     Rust,
 }
 
 impl Harness {
     /// Recognises a test binary by a string that its harness contains.
-    pub(super) fn detect(program: &Path) -> Option<Harness> {
+    pub(crate) fn detect(program: &Path) -> Option<Harness> {
         let bytes = std::fs::read(program).ok().filter(|bytes| bytes.starts_with(b"\x7fELF"))?;
         let markers =
             [(Harness::Go, "\0testing.MainStart\0"), (Harness::Rust, "RUST_TEST_NOCAPTURE")];
@@ -33,7 +35,7 @@ impl Harness {
     }
 
     /// Returns the command that lists the tests of `command`, unless those cannot run separately.
-    pub(super) fn list_command(self, command: &[String]) -> Option<Vec<String>> {
+    pub(crate) fn list_command(self, command: &[String]) -> Option<Vec<String>> {
         let mut words = command.to_vec();
         if self == Harness::Rust {
             let runs_tests = !words.iter().any(|word| word == "--list" || word == "--bench");
@@ -49,7 +51,7 @@ impl Harness {
         Some(words)
     }
 
-    pub(super) fn parse_list(self, output: &str) -> Vec<String> {
+    pub(crate) fn parse_list(self, output: &str) -> Vec<String> {
         let is_go_test = |line: &&str| {
             ["Test", "Example", "Fuzz"].iter().any(|prefix| line.starts_with(prefix))
                 && line.chars().all(|it| it.is_alphanumeric() || it == '_')
@@ -61,8 +63,25 @@ impl Harness {
         names.map(String::from).collect()
     }
 
+    /// Returns the flag without which the output does not show passing tests.
+    pub(crate) fn verbose_flag(self) -> Option<&'static str> {
+        (self == Harness::Go).then_some("-test.v")
+    }
+
+    /// Returns false if the verbose output of a successful command shows that it tested nothing.
+    pub(crate) fn has_passed_a_test(self, output: &str) -> bool {
+        match self {
+            // A parent test passes even if the pattern selects none of its subtests.
+            Harness::Go => {
+                output.contains("--- PASS: ")
+                    && !output.contains("testing: warning: no tests to run")
+            }
+            Harness::Rust => !output.contains("test result: ok. 0 passed;"),
+        }
+    }
+
     /// Returns `command`, changed to run only `test`.
-    pub(super) fn select(self, command: &[String], test: &str) -> Vec<String> {
+    pub(crate) fn select(self, command: &[String], test: &str) -> Vec<String> {
         if self == Harness::Go {
             let mut words = command.to_vec();
             let pattern = take_go_flag(&mut words, "run").unwrap_or_default();
@@ -83,7 +102,7 @@ impl Harness {
 }
 
 /// Returns the innermost tests and subtests that Go's output reports as failed.
-pub(super) fn failed_go_tests(output: &str) -> Vec<&str> {
+pub(crate) fn failed_go_tests(output: &str) -> Vec<&str> {
     let mut names: Vec<&str> = Vec::new();
     for line in output.lines() {
         // `-test.v=test2json` marks the lines of the harness with this control character.
@@ -97,7 +116,7 @@ pub(super) fn failed_go_tests(output: &str) -> Vec<&str> {
 
 /// Makes a Go test write its profiles and its log to `/srv`. Returns each file's name there, and
 /// its path on the host.
-pub(super) fn redirect_go_outputs(command: &mut Vec<String>) -> Vec<(PathBuf, PathBuf)> {
+pub(crate) fn redirect_go_outputs(command: &mut Vec<String>) -> Vec<(PathBuf, PathBuf)> {
     let directory = PathBuf::from(take_go_flag(command, "outputdir").unwrap_or_default());
     // Without this flag, the test keeps its counters in a temporary directory.
     take_go_flag(command, "gocoverdir");

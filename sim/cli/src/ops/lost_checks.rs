@@ -1,0 +1,45 @@
+//! Detects builds that lack the check which a repro failed, so that their passes show no fix.
+
+use crate::ops::repro_file::regenerate_plan;
+use crate::ops::test_harness::{EXEC_SCENARIO, Harness};
+use serde_json::Value;
+use squall_engine::plan::Plan;
+use squall_explore::Executor;
+use squall_explore::console_tap::ConsoleTap;
+use squall_explore::repro::Repro;
+use std::path::Path;
+
+/// Says which check of a repro the current build lacks, if any.
+pub(crate) fn find(executor: &mut Executor<'_>, repro: &Repro) -> Option<String> {
+    find_lost_detector(executor, repro).or_else(|| find_lost_test(executor, repro))
+}
+
+fn find_lost_detector(executor: &Executor<'_>, repro: &Repro) -> Option<String> {
+    let detectors = |plan: &Plan| plan.config["host"]["detectors"].as_array().cloned();
+    let recorded = detectors(&repro.plan)?;
+    let current =
+        detectors(&regenerate_plan(executor.subject(), &repro.origin)?).unwrap_or_default();
+    let lost = recorded.iter().find(|detector| !current.contains(detector))?.as_str()?;
+    Some(format!("this build lacks {lost}; build with the flags that the repro's build had"))
+}
+
+/// Runs the test binary of a repro from `squall exec`, which exits with 0 if no test has the name.
+fn find_lost_test(executor: &mut Executor<'_>, repro: &Repro) -> Option<String> {
+    if repro.origin.scenario != EXEC_SCENARIO {
+        return None;
+    }
+    let mut plan = repro.plan.clone();
+    let slot = plan.config.pointer_mut("/drivers/0/command")?;
+    let words = slot.as_array()?.iter().filter_map(Value::as_str);
+    let mut command: Vec<String> = words.map(String::from).collect();
+    let harness = Harness::detect(Path::new(command.first()?))?;
+    // A command without a list of tests, such as a benchmark, reports no passes.
+    harness.list_command(&command)?;
+    command.splice(1..1, harness.verbose_flag().map(String::from));
+    *slot = command.into();
+    let (_, tapped) = ConsoleTap::default().record(|| executor.run_without_history(plan, None));
+    let bytes: Vec<u8> = tapped.output.into_iter().flat_map(|chunk| chunk.bytes).collect();
+    let is_lost =
+        tapped.exit_code == Some(0) && !harness.has_passed_a_test(&String::from_utf8_lossy(&bytes));
+    is_lost.then(|| "the repro's test is skipped, or no longer exists under its name".to_string())
+}
