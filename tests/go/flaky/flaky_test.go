@@ -87,6 +87,16 @@ func TestBuildWithoutTheFailedCheckIsNotFixed(t *testing.T) {
 	}
 }
 
+func TestSkippedSubtestIsNotFixed(t *testing.T) {
+	const head = `func TestIt(t *testing.T) { t.Run("sub", func(t *testing.T) { `
+	run := inModule(t)
+	repro := expect(t, run(head+"t.Fail() }) }", "go", "test"), 1, `replay: squall run (.*)`)[1]
+	for body, message := range map[string]string{"t.Skip()": "TestIt/sub is skipped", "": "time ran out"} {
+		expect(t, run(head+body+" }) }", "go", "test"), 0, "ok")
+		expect(t, run("", "squall", "verify", "--for=1ns", repro), 4, message)
+	}
+}
+
 func TestJSONHasAResultForEachTest(t *testing.T) {
 	const tests = `func TestFirst(t *testing.T) { n = 1 }
 		func TestSecond(t *testing.T) { _ = 1 / n }

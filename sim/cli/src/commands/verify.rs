@@ -182,6 +182,9 @@ impl Case<'_> {
             console.print_line(&object.to_string())?;
         } else {
             console.print_line(&format!("{label}: {sentence}"))?;
+            if let Some(passes) = repro.variants.as_ref().map(FailureRate::required_passes) {
+                console.print_line(&format!("  a fix will need at least {passes} that pass"))?;
+            }
         }
         Ok(exit)
     }
@@ -306,9 +309,12 @@ impl Case<'_> {
     /// Names the repro's programs if none has changed, since the user may have forgotten to build.
     fn note_unchanged_programs(&self, console: &mut Console<'_>) -> Result<(), CliError> {
         let commands = self.executor.subject().commands(&self.repro.plan);
-        if commands.iter().all(|command| command.changed_files.is_empty()) {
+        if !commands.is_empty() && commands.iter().all(|it| it.changed_files.is_empty()) {
+            console.print_line(
+                "  no program has changed since the repro; after a fix, build again:",
+            )?;
             for command in commands.iter().map(repro_file::format_command) {
-                console.print_line(&format!("  same build as recorded, {command}"))?;
+                console.print_line(&format!("    {command}"))?;
             }
         }
         Ok(())

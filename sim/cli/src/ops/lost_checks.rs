@@ -9,6 +9,13 @@ use squall_explore::console_tap::ConsoleTap;
 use squall_explore::repro::Repro;
 use std::path::Path;
 
+const FAILED_TEST_KEY: &str = "failed_test";
+
+/// Stores the name of the Go test or subtest that failed, which [`find`] then expects to pass.
+pub(crate) fn record_failed_test(plan: &mut Plan, name: &str) {
+    plan.config["host"][FAILED_TEST_KEY] = name.into();
+}
+
 /// Says which check of a repro the current build lacks, if any.
 pub(crate) fn find(executor: &mut Executor<'_>, repro: &Repro) -> Option<String> {
     find_lost_detector(executor, repro).or_else(|| find_lost_test(executor, repro))
@@ -39,7 +46,9 @@ fn find_lost_test(executor: &mut Executor<'_>, repro: &Repro) -> Option<String> 
     *slot = command.into();
     let (_, tapped) = ConsoleTap::default().record(|| executor.run_without_history(plan, None));
     let bytes: Vec<u8> = tapped.output.into_iter().flat_map(|chunk| chunk.bytes).collect();
-    let is_lost =
-        tapped.exit_code == Some(0) && !harness.has_passed_a_test(&String::from_utf8_lossy(&bytes));
-    is_lost.then(|| "the repro's test is skipped, or no longer exists under its name".to_string())
+    let test = repro.plan.config["host"][FAILED_TEST_KEY].as_str();
+    let has_passed = harness.has_passed(test, &String::from_utf8_lossy(&bytes));
+    let test = test.unwrap_or("the repro's test");
+    (tapped.exit_code == Some(0) && !has_passed)
+        .then(|| format!("{test} is skipped, or no longer exists under that name"))
 }

@@ -68,12 +68,14 @@ impl Harness {
         (self == Harness::Go).then_some("-test.v")
     }
 
-    /// Returns false if the verbose output of a successful command shows that it tested nothing.
-    pub(crate) fn has_passed_a_test(self, output: &str) -> bool {
+    /// Returns false if the verbose output of a successful command shows that it did not run `test`,
+    /// or without a name, that it ran no test.
+    pub(crate) fn has_passed(self, test: Option<&str>, output: &str) -> bool {
         match self {
             // A parent test passes even if the pattern selects none of its subtests.
             Harness::Go => {
-                output.contains("--- PASS: ")
+                let name = test.map(|name| format!("{name} (")).unwrap_or_default();
+                output.contains(&format!("--- PASS: {name}"))
                     && !output.contains("testing: warning: no tests to run")
             }
             Harness::Rust => !output.contains("test result: ok. 0 passed;"),

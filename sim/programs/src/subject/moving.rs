@@ -41,6 +41,9 @@ pub(super) struct RecordedHost {
     /// The runtime checks in the programs, which `squall verify` expects in later builds too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     detectors: Vec<String>,
+    /// The Go test or subtest that failed under `squall exec`, for `squall verify`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_test: Option<String>,
 }
 
 impl RecordedHost {
@@ -94,6 +97,7 @@ pub(super) fn record_host(config: &mut Value, on_path: Vec<String>) {
         directory: is_named.then_some(directory),
         on_path,
         detectors,
+        failed_test: RecordedHost::of(config).failed_test,
     });
 }
 

@@ -73,7 +73,7 @@ impl Project {
 fn edit_that_changes_random_numbers_still_fails() {
     let project = Project::new("edit");
     let text = project.expect("verify it.json", 1, "STILL FAILS: a rerun of the repro");
-    assert!(text.contains("same build as recorded, node: /"), "{text}");
+    assert!(text.contains("build again:\n    node: /"), "{text}");
     let hides_failure = |draws| {
         project.build(&format!("-DDRAWS={draws}"));
         project.squall("run it.json --once --json").0 == 0

@@ -12,8 +12,8 @@ use crate::host::console::{Console, ignore_broken_pipe};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::limits::{SearchLimits, job_count};
 use crate::ops::measuring::format_measure_command;
-use crate::ops::test_harness::{Harness, redirect_go_outputs};
-use crate::ops::{inputs, repro_file};
+use crate::ops::test_harness::{Harness, failed_go_tests, redirect_go_outputs};
+use crate::ops::{inputs, lost_checks, repro_file};
 use crate::options::{SearchArgs, heading};
 use crate::output::formatting::{format_count, shell_quote};
 use files::Store;
@@ -245,6 +245,9 @@ fn report_failure(
     let mut stored = StoredRepro::new(repro, false);
     if first.has_verdict() {
         (stored.cause, stored.variants) = (first.outcome.cause.clone(), rate);
+    }
+    if failed_go_tests(&first.stdout()).contains(&name.as_str()) {
+        lost_checks::record_failed_test(&mut stored.repro.plan, name);
     }
     repro_file::write(&path, &stored)?;
     let verb = if first.has_verdict() { "failed" } else { "had no verdict" };
