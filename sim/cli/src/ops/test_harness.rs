@@ -68,15 +68,15 @@ impl Harness {
         (self == Harness::Go).then_some("-test.v")
     }
 
-    /// Returns false if the verbose output of a successful command shows that it did not run `test`,
-    /// or without a name, that it ran no test.
+    /// Returns false if the verbose output of a successful command shows that it did not run
+    /// `test`, or without a name, that it ran no test.
     pub(crate) fn has_passed(self, test: Option<&str>, output: &str) -> bool {
         match self {
             // A parent test passes even if the pattern selects none of its subtests.
             Harness::Go => {
                 let name = test.map(|name| format!("{name} (")).unwrap_or_default();
-                output.contains(&format!("--- PASS: {name}"))
-                    && !output.contains("testing: warning: no tests to run")
+                let has_no_tests = output.contains("testing: warning: no tests to run");
+                output.contains(&format!("--- PASS: {name}")) && !has_no_tests
             }
             Harness::Rust => !output.contains("test result: ok. 0 passed;"),
         }
