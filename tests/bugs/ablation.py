@@ -30,6 +30,9 @@ PLANTED = {
 }
 # A sweep counts all bugs of its version. It sees only symptoms, so these have symptoms of their own.
 REAL = {
+    "goredis": ["goredis-3295", "goredis-2339"],
+    "diskqueue": ["diskqueue-28"],
+    "http": ["http-36026"],
     "raft": ["raft-695", "raft-696", "raft-697"],
     "etcd": ["etcd-15271"],
     "nats": ["nats-7564"],
@@ -79,19 +82,29 @@ def sweep(target: str, arm: str, seed_range: int, options: argparse.Namespace) -
     return {"cpu_seconds": cpu, "hits": hits}
 
 
-def estimate(bug: str, records: list[Record]) -> tuple[float, float]:
-    """Returns hits per CPU hour, and the half-width of the 95% interval of its logarithm.
+def estimate(bug: str, *arms: list[Record]) -> tuple[float, float]:
+    """Returns the hits per CPU hour of one arm, or the ratio of two arms' rates, and the half-width
+    of the 95% interval of its logarithm.
 
-    Branches of one run hit together, so the interval is that of a Poisson count or that of the
-    spread between seed ranges, whichever is wider. Half a hit is added, to keep it finite.
+    The interval is that of Poisson counts or that of the spread between seed ranges, whichever is
+    wider. Two arms are compared range by range, because they share their seeds. Half a hit is
+    added to each arm, to keep the interval finite.
     """
-    hits = sum(record["hits"][bug] for record in records) + 0.5
-    rate, degrees = hits / cpu_seconds(records), len(records) - 1
-    if degrees == 0:
-        return 3600 * rate, math.inf
-    squares = sum((it["hits"][bug] - rate * it["cpu_seconds"]) ** 2 for it in records)
-    spread = T_QUANTILES[:degrees][-1] * math.sqrt(squares * len(records) / degrees) / hits
-    return 3600 * rate, max(spread, 1.96 / math.sqrt(hits))
+    ranges = min(map(len, arms))
+    rates, poisson_variance, residuals = [], 0.0, [0.0] * ranges
+    for sign, arm in zip((1, -1), arms, strict=False):
+        hits = sum(record["hits"][bug] for record in arm[:ranges]) + 0.5
+        rates.append(hits / cpu_seconds(arm[:ranges]))
+        poisson_variance += 1 / hits
+        for index, record in enumerate(arm[:ranges]):
+            excess = record["hits"][bug] - rates[-1] * record["cpu_seconds"]
+            residuals[index] += sign * excess / hits
+    value = rates[0] / rates[1] if len(arms) == 2 else 3600 * rates[0]
+    if ranges == 1:
+        return value, math.inf
+    variance = sum(residual**2 for residual in residuals) * ranges / (ranges - 1)
+    spread = T_QUANTILES[: ranges - 1][-1] * math.sqrt(variance)
+    return value, max(spread, 1.96 * math.sqrt(poisson_variance))
 
 
 def format_interval(value: float, width: float) -> str:
@@ -108,8 +121,7 @@ def print_table(records: list[Record]) -> None:
     for (bug, arm), own in sorted(cells.items()):
         (rate, width), gain = estimate(bug, own), ""
         if arm != "portfolio":
-            whole, whole_width = estimate(bug, cells[bug, "portfolio"])
-            gain = format_interval(whole / rate, math.hypot(width, whole_width))
+            gain = format_interval(*estimate(bug, cells[bug, "portfolio"], own))
         name = f"without {arm}" if arm in FEATURES else arm
         hits = [record["hits"][bug] for record in own]
         print(f"| {bug} | {name} | {hits} | {format_interval(rate, width)} | {gain} |")

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/antithesishq/antithesis-sdk-go/assert"
 	"github.com/hashicorp/raft"
@@ -100,6 +101,10 @@ func (m *machine) Restore(source io.ReadCloser) error {
 	m.restores[restored.Index]++
 	assert.Always(m.restores[restored.Index] <= maxRestoresOfOneSnapshot,
 		"replication continues after a snapshot", harness.Details{"index": restored.Index})
+	if m.restores[restored.Index] > maxRestoresOfOneSnapshot {
+		// The run continues after the failure, and an unthrottled loop would take CPU minutes.
+		time.Sleep(500 * time.Millisecond)
+	}
 	return nil
 }
 
