@@ -21,7 +21,7 @@ from build import build
 from campaign import BUGS, HANDLER_TIMEOUT, Record, cpu_seconds, measure, read_lines
 from catalogue import HERE
 
-FEATURES = ["open-settings", "corpus", "sites", "series", "short-calm"]
+FEATURES = ["open-settings", "sites", "series"]
 ARMS = ["portfolio", "uniform", *FEATURES]
 # The protocol, its `config.bug`, and the property that this violates.
 PLANTED = {
@@ -42,9 +42,6 @@ T_QUANTILES = [12.71, 4.30, 3.18, 2.78, 2.57, 2.45, 2.36, 2.31, 2.26]
 
 
 def has_effect(target: str, arm: str) -> bool:
-    # The calm of the real systems is too short to be cut.
-    if arm == "short-calm":
-        return target in PLANTED
     return target in REAL or arm not in ("sites", "series")
 
 
@@ -134,7 +131,7 @@ def main() -> None:
     add("--target", action="append", choices=[*PLANTED, *REAL], help="by default all")
     add("--squall", type=Path, default=built / "release/squall", help="the squall binary")
     add("--cache", type=Path, default=built / "bugs", help="where builds and results are kept")
-    add("--ranges", type=int, default=4, help="the number of seed ranges; 0 only prints the table")
+    add("--ranges", type=int, default=3, help="the number of seed ranges; 0 only prints the table")
     add("--seconds", type=float, default=120.0, help="CPU seconds for each sweep")
     options = parser.parse_args()
     options.squall, options.cache = options.squall.resolve(), options.cache.resolve()

@@ -3,7 +3,6 @@
 use squall_engine::ids::Time;
 use squall_engine::run::Ending;
 use squall_engine::scenario::Document;
-use squall_engine::sim::Progress;
 use squall_engine::subject::Planner;
 use squall_engine::units::Span;
 use squall_explore::FinishedRun;
@@ -104,33 +103,6 @@ fn pauses_affect_at_most_minority_of_each_kind() {
 }
 
 #[test]
-fn branch_reaches_mark_of_its_parent_and_then_differs() {
-    let runs = runs(StrategyKind::Guided, "outbox", &[], 200);
-    let (mut branches, mut differing) = (0, 0);
-    for (index, run) in
-        runs.iter().enumerate().filter(|(index, run)| run.plan.seed != *index as u64)
-    {
-        let outcome = &run.report.outcome;
-        let earlier = runs[..index].iter().filter(|it| it.plan.seed == run.plan.seed);
-        let mut marks = earlier.clone().flat_map(|it| &it.report.outcome.standings);
-        let is_shared = |mark: &_| outcome.standings.contains(mark);
-        // A crash at the mark's own handler comes before the mark is recorded.
-        let crashes_at_mark = run.plan.faults.last().is_some_and(|fault| {
-            let is_at_mark = fault.when.as_ref().is_some_and(|when| when.event.is_some());
-            is_at_mark && fault.crash.is_some() && fault.delay.is_none()
-        });
-        if crashes_at_mark {
-            continue;
-        }
-        assert!(marks.any(|it| matches!(it.progress, Progress::Reached(_)) && is_shared(it)));
-        branches += 1;
-        differing +=
-            usize::from(earlier.clone().all(|it| it.report.outcome.digest != outcome.digest));
-    }
-    assert!(branches > 10 && differing == branches, "{differing} of {branches}");
-}
-
-#[test]
 fn rate_of_faults_is_raised_unless_check_depends_on_it() {
     let plain = count_faults(&runs(StrategyKind::Uniform, "locks", &[], 100));
     assert!(count_faults(&runs(StrategyKind::Guided, "locks", &[], 100)) > 3 * plain);
@@ -210,15 +182,6 @@ fn series_of_faults_follows_the_leader_of_real_programs() {
         }
     }
     assert!((25..50).contains(&count), "{count}");
-}
-
-#[test]
-fn failure_with_a_short_calm_is_judged_by_the_whole_run() {
-    let is_whole = |run: &&FinishedRun| run.plan.scenario.calm == Span::secs(5);
-    let passing = runs(StrategyKind::Guided, "cache", &[], 40);
-    assert!((1..20).contains(&passing.iter().filter(is_whole).count()));
-    let failing = runs(StrategyKind::Guided, "cache", &["checks.progress_within=1ms"], 20);
-    assert!(failing.iter().all(|run| run.signature().is_some() && is_whole(&run)));
 }
 
 #[test]

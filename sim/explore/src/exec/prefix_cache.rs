@@ -3,7 +3,6 @@
 //! A subject of real programs keeps its tracers here between runs, with their recorded responses
 //! and their snapshots. Runs outside a [`Scope`] always start from the beginning.
 
-use squall_engine::ids::EventId;
 use std::any::Any;
 use std::cell::{Cell, RefCell, RefMut};
 use std::rc::Rc;
@@ -20,7 +19,6 @@ pub struct PrefixCache(Rc<Contents>);
 struct Contents {
     state: RefCell<Option<Box<dyn Any>>>,
     reuses: Cell<u64>,
-    branch_event: Cell<Option<EventId>>,
 }
 
 /// Restores the thread's previous cache when it is dropped.
@@ -49,16 +47,6 @@ impl PrefixCache {
     #[must_use]
     pub fn state(&self) -> RefMut<'_, Option<Box<dyn Any>>> {
         self.0.state.borrow_mut()
-    }
-
-    /// Returns the last event that upcoming runs have in common, if it is known.
-    #[must_use]
-    pub fn branch_event(&self) -> Option<EventId> {
-        self.0.branch_event.get()
-    }
-
-    pub(crate) fn set_branch_event(&self, event: Option<EventId>) {
-        self.0.branch_event.set(event);
     }
 
     /// Records that a run has reused a cached prefix.

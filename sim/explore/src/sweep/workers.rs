@@ -276,11 +276,9 @@ impl SharedState<'_> {
         let Some(plan) = plan else { return Ok(()) };
         let (subject, watchdog) = (variant.planner.subject(), &mut *lock(&worker.watchdog));
         let mut run = |plan| run_for_strategy(strategy, (task, plan), subject, self.host, watchdog);
-        let branch_event = strategy.branch_event(task);
         let shares_boot = subject.starts_programs() && plan.config["start"] == "shared";
-        let (mut finished, states) = if shares_boot || branch_event.is_some() {
+        let (mut finished, states) = if shares_boot {
             let _scope = prefixes.enter();
-            prefixes.set_branch_event(branch_event);
             confirm_failure(|| run(plan.clone()))?
         } else {
             run(plan)?

@@ -4,7 +4,6 @@ use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::subject::PlanError;
 use squall::engine::units::Bytes;
 use squall::prefix_cache::PrefixCache;
-use squall::prelude::EventId;
 use squall_tracer::ipc::{Request, Response, Settings};
 use squall_tracer::{Error, Reuse, Tracer};
 use std::rc::Rc;
@@ -31,8 +30,6 @@ fn with_idle<T>(cache: &PrefixCache, action: impl FnOnce(&mut IdleTracers) -> T)
 pub(super) struct LeasedTracer {
     tracer: Option<Tracer>,
     cache: Option<PrefixCache>,
-    /// [`PrefixCache::branch_event`], until the run reaches it.
-    branch_event: Option<EventId>,
     pub(super) tracker: Option<Rc<dyn HandlerTracker>>,
 }
 
@@ -74,8 +71,7 @@ impl LeasedTracer {
                 Tracer::start_with_cache(settings, memory / TRACERS_MAX as u64)
             })?,
         };
-        let branch_event = cache.as_ref().and_then(PrefixCache::branch_event);
-        Ok(LeasedTracer { tracer: Some(tracer), cache, branch_event, tracker: None })
+        Ok(LeasedTracer { tracer: Some(tracer), cache, tracker: None })
     }
 
     pub(super) fn get(&mut self) -> &mut Tracer {
@@ -83,11 +79,6 @@ impl LeasedTracer {
     }
 
     pub(super) fn request(&mut self, request: &Request) -> Result<Response, Error> {
-        let is_reached =
-            |event: &mut EventId| squall::current().is_some_and(|it| it.event >= *event);
-        if self.branch_event.take_if(is_reached).is_some() {
-            self.expect_branches();
-        }
         let tracker = self.tracker.clone();
         let progress = || tracker.iter().for_each(|it| it.makes_progress());
         let mut response = self.get().request_with(request, &progress)?;

@@ -122,7 +122,6 @@ const SLOW: &[&str] = &[
     "sites::guided_search_crashes_between_two_rare_writes",
     "sites::guided_search_stalls_at_an_infrequent_syscall",
     "snapshots::copies_keep_the_state_of_the_kernel",
-    "snapshots::guided_branches_continue_from_a_snapshot",
     "snapshots::searches_have_the_same_results_with_snapshots",
 ];
 

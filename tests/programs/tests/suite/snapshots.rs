@@ -12,7 +12,6 @@ tests![
     copies_keep_unsynced_data,
     searches_have_the_same_results_with_snapshots,
     seeds_with_a_shared_boot_run_as_they_do_alone,
-    guided_branches_continue_from_a_snapshot,
     snapshots_respect_the_memory_limit,
 ];
 
@@ -129,20 +128,6 @@ fn seeds_with_a_shared_boot_run_as_they_do_alone() {
     let store = Scenario::store("shared", "none", 10, CHAOS);
     let digests = store.compare("run test.toml --seeds 14..18 --jobs 1", "digest", 0);
     assert_ne!(digests[0], digests[1]);
-}
-
-fn guided_branches_continue_from_a_snapshot() {
-    let text = r#"format = 1
-        scenario = { protocol = 'programs', duration = '3s', calm = '1s' }
-        cluster = { nodes = 1, clients = 0 }
-        chaos.pause = { every = '200ms', for = '10ms..100ms' }
-        config.programs.node.command = ['sh', '-c', """
-            i=0; while [ $i != 60000 ]; do i=$((i+1)); done
-            echo '{"antithesis_assert":{"id":"warm","assert_type":"sometimes","hit":true,\
-                "must_hit":true,"condition":true} }' >>$ANTITHESIS_SDK_LOCAL_OUTPUT
-            while sleep 0.5; do :; done"""]"#;
-    let sweep = "sweep test.toml --strategy guided --seeds 27 --jobs 1";
-    Scenario::new("branches", text).compare(sweep, "events", 0);
 }
 
 fn snapshots_respect_the_memory_limit() {

@@ -149,11 +149,11 @@ const DEFAULT_SHRINK_TIME: &str = "1m";
 
 const AFTER: &str = "\
 Strategies:
-  uniform     independent random seeds
+  uniform     independent random seeds; the best first choice for real programs
   swarm       each seed enables a random subset of the [chaos] faults
   pct         links get random priorities, some of which change at a random message
   guided      more frequent faults, aimed at marks, role changes and messages
-  portfolio   mostly guided, and some of each other strategy; the best choice for finding bugs
+  portfolio   mostly guided, and some of each other strategy; the best choice for Rust protocols
   exhaustive  every run within --bound deviations of each seed's run
 
 Runs that violate the same property for the same reason form a group. When all runs have ended, the

@@ -384,7 +384,8 @@ fn format_next_commands(
         lines.push(line("report", &format!("{program} report {dir}{flags}")));
     }
     if lines.is_empty() && is_plain_pass(summary) {
-        lines.push(line("next", "`--strategy portfolio` finds rare bugs sooner than plain seeds"));
+        lines
+            .push(line("next", "in Rust protocols, `--strategy portfolio` finds rare bugs sooner"));
     }
     let blank = (!lines.is_empty()).then(String::new);
     blank.into_iter().chain(lines).collect()

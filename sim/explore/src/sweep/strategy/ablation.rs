@@ -7,10 +7,8 @@ const VARIABLE: &str = "SQUALL_TEST_SEARCH_WITHOUT";
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Feature {
     OpenSettings,
-    Corpus,
     Sites,
     Series,
-    ShortCalm,
 }
 
 #[expect(clippy::disallowed_methods, reason = "selects plans, and does not change their runs")]
@@ -18,10 +16,8 @@ pub(super) fn disabled_feature() -> Result<Option<Feature>, ScenarioError> {
     Ok(Some(match std::env::var(VARIABLE).unwrap_or_default().as_str() {
         "" => return Ok(None),
         "open-settings" => Feature::OpenSettings,
-        "corpus" => Feature::Corpus,
         "sites" => Feature::Sites,
         "series" => Feature::Series,
-        "short-calm" => Feature::ShortCalm,
         other => {
             let (name, message) = (VARIABLE.to_string(), format!("unknown feature `{other}`"));
             return Err(ScenarioError { name, position: None, message, help: None });

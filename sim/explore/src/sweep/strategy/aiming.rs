@@ -73,7 +73,7 @@ pub(super) fn aim(
         ));
     }
     // Faults at random times can use up the budget before the moment comes.
-    if !has_budget || (!moment.keeps_earlier_faults && stream.below(2) == 0) {
+    if !has_budget || stream.below(2) == 0 {
         plan.faults.retain(|it| !is_chaos(it) || it.when.is_some() || it.kind().name() != kind);
     }
     for fault in aimed {
@@ -94,9 +94,7 @@ pub(super) fn choose_templates<'a>(
     let aimed_kinds: Vec<&str> = aimed.map(|fault| fault.kind().name()).collect();
     let is_usable = |Template { fault, node }: &Template<'_>| {
         has_budget(fault)
-            || (!moment.keeps_earlier_faults
-                && !aimed_kinds.contains(&fault.kind().name())
-                && moment.can_occur_at(node, roster))
+            || (!aimed_kinds.contains(&fault.kind().name()) && moment.can_occur_at(node, roster))
     };
     let all = plan.faults.iter().chain(spare).filter_map(|fault| template(fault, roster));
     let mut templates: Vec<Template<'a>> = all.filter(is_usable).collect();

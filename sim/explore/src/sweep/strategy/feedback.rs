@@ -6,9 +6,7 @@ use crate::exec::watchdog::Watchdog;
 use crate::sweep::{SweepEnvironment, SweepError};
 use crate::{Executor, FinishedRun};
 use squall_engine::plan::Plan;
-use squall_engine::run::Ending;
 use squall_engine::scenario::Roster;
-use squall_engine::sim::ProtocolWarning;
 use squall_engine::subject::{PlanError, RunOptions, Subject};
 use squall_engine::trace::Reader;
 
@@ -31,13 +29,6 @@ pub(crate) fn run_for_strategy(
         let roster = Roster::new(&run.plan.cluster, &subject.facts().kinds);
         let points = recording.choice_points.unwrap_or_default();
         strategy.record_survey(task, &run.plan, &roster, &points);
-        return Ok((run, Vec::new()));
-    }
-    if let Some(short) = strategy.shorten(task, &plan)
-        && let Ok(run) = host.run(subject, short, None, watchdog)
-        && run.report.outcome.ending == Ending::Passed
-        && run.report.outcome.oversights.iter().all(ProtocolWarning::is_note)
-    {
         return Ok((run, Vec::new()));
     }
     let mut states = strategy.watches(task).then(StateCollector::default);

@@ -1,26 +1,23 @@
-//! Guided search: varies the rate of faults and the open settings, aims faults at notable moments,
-//! and branches from runs that reached rare marks.
+//! Guided search: varies the fault rate and the open settings, and aims faults at notable moments.
 //!
 //! Invariant: runs within a generation do not influence each other, and their feedback is applied
 //! in run order.
 
 use super::ablation::{Feature, disabled_feature};
 use super::aiming::aim;
-use super::corpus::{BranchPoint, Corpus, Timeline};
 use super::intensity::{Density, choose, depends_on_fault_rate, plan_with_density};
-use super::moments::{Moment, Moments};
+use super::moments::Moments;
 use super::open_settings::vary_open_settings;
 use super::series::replace_by_series;
-use super::short_calm::{ShortCalm, cut_calm};
 use super::sites::{aim_at_sites, replace_by_even_stalls};
 use super::{RunFeedback, Strategy, Task};
 use crate::FinishedRun;
 use crate::exec::threads::lock;
 use crate::sweep::Variant;
-use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
+use squall_engine::scenario::protocol_info::PropertyKind;
 use squall_engine::scenario::{ProtocolInfo, Roster, ScenarioError};
-use squall_engine::sim::ChoicePoint;
+use squall_engine::sim::{ChoicePoint, Progress};
 use squall_engine::sorted::{VecMap, VecSet};
 use squall_engine::stream::{Stream, StreamKind};
 use std::sync::Mutex;
@@ -31,22 +28,14 @@ const FIRST_GENERATION: u64 = 8;
 const GENERATION_MAX: u64 = 256;
 /// Messages are recorded in one of this many runs, and in every other run of the first generation.
 const SURVEY_INTERVAL: u64 = 64;
-/// One of this many runs is a branch of an earlier one.
-const BRANCH_INTERVAL: u64 = 8;
-/// For real programs, the number of consecutive runs that branch from the same snapshot.
-const BRANCH_GROUP: u64 = 8;
-/// One of this many runs always has the whole calm.
-const WHOLE_CALM_INTERVAL: u64 = 8;
 
 /// The guided strategy.
 pub(super) struct GuidedStrategy {
     variants: Vec<Knowledge>,
     /// The number of runs in earlier generations.
     runs: u64,
-    /// The timelines of the current generation, by the number of their task.
-    timelines: Mutex<VecMap<u64, Timeline>>,
-    /// The original plan of each shortened run in the current generation, by task number.
-    shortened: Mutex<VecMap<u64, Plan>>,
+    /// The marks that each run of the current generation reached, by task number.
+    marks: Mutex<VecMap<u64, Vec<String>>>,
 }
 
 /// What the faults of a plan are aimed at.
@@ -66,8 +55,6 @@ struct Knowledge {
     keeps_fault_rate: bool,
     has_programs: bool,
     disabled: Option<Feature>,
-    short_calm: ShortCalm,
-    corpus: Corpus,
     moments: Moments,
     /// The sends of the current generation.
     surveyed: Mutex<Moments>,
@@ -76,23 +63,7 @@ struct Knowledge {
 impl GuidedStrategy {
     pub(super) fn new(variants: &[Variant<'_>]) -> Result<GuidedStrategy, ScenarioError> {
         let variants = variants.iter().map(Knowledge::new).collect::<Result<_, _>>()?;
-        Ok(GuidedStrategy {
-            variants,
-            runs: 0,
-            timelines: Mutex::default(),
-            shortened: Mutex::default(),
-        })
-    }
-
-    /// Returns the point from which this task and its neighbours branch, if they do.
-    fn shared_branch_point(&self, task: Task) -> Option<BranchPoint<'_>> {
-        let known = &self.variants[task.lane];
-        let group = task.number / self.variants.len() as u64 / BRANCH_GROUP;
-        // The first group comes early enough for a short sweep.
-        if !known.has_programs || group % BRANCH_INTERVAL != 3 {
-            return None;
-        }
-        known.corpus.choose(&mut Stream::named(group, StreamKind::Chaos, "guided branches"))
+        Ok(GuidedStrategy { variants, runs: 0, marks: Mutex::default() })
     }
 }
 
@@ -116,8 +87,6 @@ impl Knowledge {
             keeps_fault_rate: depends_on_fault_rate(&plan),
             has_programs,
             disabled: disabled_feature()?,
-            short_calm: ShortCalm::default(),
-            corpus: Corpus::default(),
             moments: Moments::default(),
             surveyed: Mutex::default(),
         })
@@ -132,31 +101,10 @@ impl Knowledge {
         self.dynamic_properties || self.facts.marks.contains(&mark)
     }
 
-    /// Returns a plan that follows an earlier run up to a rare mark, and then has other faults.
-    fn branch(&self, point: BranchPoint<'_>, stream: &mut Stream) -> Option<Plan> {
-        let (mark, mut plan) = (point.mark, point.plan(stream)?);
-        if self.can_trigger_on(mark) && stream.below(2) == 0 {
-            let moment = Moment { keeps_earlier_faults: true, ..Moment::mark(mark, &self.facts) };
-            let roster = Roster::new(&plan.cluster, &self.facts.kinds);
-            aim(&mut plan, &[], &moment, &roster, stream);
-        }
-        Some(plan)
-    }
-
-    fn plan(
-        &self,
-        variant: &Variant<'_>,
-        seed: u64,
-        shared: Option<BranchPoint<'_>>,
-    ) -> Result<Plan, ScenarioError> {
+    fn plan(&self, variant: &Variant<'_>, seed: u64) -> Result<Plan, ScenarioError> {
         let stream = &mut Stream::named(seed, StreamKind::Chaos, "guided");
-        let branches_alone = stream.below(BRANCH_INTERVAL) == 0 && !self.has_programs;
-        let point = if branches_alone { self.corpus.choose(stream) } else { shared };
-        if let Some(mut plan) = point.and_then(|point| self.branch(point, stream)) {
-            // The sweep adds the grid cell to every run again.
-            plan.varied.retain(|entry| !variant.cell.contains(entry));
-            return Ok(plan);
-        }
+        // Skipping the first draw gives each seed the plan that it had in release 0.1.3.
+        stream.next_u32();
         let (density, aiming) = self.choose_faults(stream);
         let density = if self.keeps_fault_rate { Density::Unchanged } else { density };
         let (mut plan, spare) = plan_with_density(&variant.planner, seed, density, stream)?;
@@ -211,29 +159,13 @@ impl Knowledge {
 
 impl Strategy for GuidedStrategy {
     fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
-        let plan =
-            self.variants[task.lane].plan(variant, task.seed, self.shared_branch_point(task))?;
+        let plan = self.variants[task.lane].plan(variant, task.seed)?;
         // `[vary]` can remove the kind of node that a trigger names.
         let has_triggers = plan.faults.iter().any(|fault| fault.when.is_some());
         if has_triggers && variant.planner.subject().check(&plan.name, &plan).is_err() {
             return variant.planner.plan(task.seed).map(Some);
         }
         Ok(Some(plan))
-    }
-
-    fn shorten(&self, task: Task, plan: &Plan) -> Option<Plan> {
-        let stream = &mut Stream::named(task.seed, StreamKind::Chaos, "guided calm");
-        let known = &self.variants[task.lane];
-        if stream.below(WHOLE_CALM_INTERVAL) == 0 || !known.uses(Feature::ShortCalm) {
-            return None;
-        }
-        let saving = known.short_calm.saving(plan)?;
-        lock(&self.shortened).insert(task.number, plan.clone());
-        Some(cut_calm(plan, saving))
-    }
-
-    fn branch_event(&self, task: Task) -> Option<EventId> {
-        Some(self.shared_branch_point(task)?.event)
     }
 
     fn generation(&self) -> Option<u64> {
@@ -250,26 +182,23 @@ impl Strategy for GuidedStrategy {
     }
 
     fn lesson(&self, task: Task, run: &FinishedRun, states: Vec<u64>) -> RunFeedback {
-        lock(&self.timelines).insert(task.number, Timeline::of(run));
+        let reached = run.report.outcome.standings.iter().filter(|status| {
+            status.form == PropertyKind::Sometimes
+                && matches!(status.progress, Progress::Reached(_))
+        });
+        lock(&self.marks).insert(task.number, reached.map(|it| it.name.clone()).collect());
         RunFeedback { task, plan: run.plan.clone(), states, point: None }
     }
 
     fn learn(&mut self, feedback: Vec<RunFeedback>) -> bool {
         self.runs += feedback.len() as u64;
-        for RunFeedback { task, mut plan, .. } in feedback {
-            let Some(timeline) = lock(&self.timelines).remove(&task.number) else { continue };
+        for RunFeedback { task, .. } in feedback {
+            let Some(marks) = lock(&self.marks).remove(&task.number) else { continue };
             let known = &mut self.variants[task.lane];
-            if let Some(whole) = lock(&self.shortened).remove(&task.number) {
-                known.short_calm.record(plan.scenario.calm == whole.scenario.calm);
-                plan = whole;
-            }
-            for (_, mark) in &timeline.marks {
+            for mark in &marks {
                 if known.can_trigger_on(mark) {
                     known.moments.add_mark(mark);
                 }
-            }
-            if known.uses(Feature::Corpus) {
-                known.corpus.add(plan, timeline);
             }
         }
         for known in &mut self.variants {

@@ -5,7 +5,6 @@
 
 mod ablation;
 mod aiming;
-mod corpus;
 mod crash_points;
 mod feedback;
 mod guided;
@@ -15,7 +14,6 @@ mod open_settings;
 mod portfolio;
 mod priorities;
 mod series;
-mod short_calm;
 mod sites;
 mod states;
 
@@ -27,7 +25,6 @@ use crate::FinishedRun;
 use guided::GuidedStrategy;
 use portfolio::PortfolioStrategy;
 use priorities::PctStrategy;
-use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::{Roster, ScenarioError};
 use squall_engine::sim::ChoicePoint;
@@ -40,18 +37,6 @@ pub trait Strategy: Send + Sync {
     /// # Errors
     /// Returns an error if the values sampled from `[vary]` form an invalid scenario.
     fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError>;
-
-    /// Returns a shorter plan to run first. If that passes without a warning, it replaces `plan`.
-    #[doc(hidden)]
-    fn shorten(&self, _: Task, _plan: &Plan) -> Option<Plan> {
-        None
-    }
-
-    /// Returns the event up to which the task's run is the same as those of neighbouring tasks.
-    #[doc(hidden)]
-    fn branch_event(&self, _: Task) -> Option<EventId> {
-        None
-    }
 
     /// Returns the number of runs per generation, or `None` if the strategy uses no feedback.
     fn generation(&self) -> Option<u64> {
@@ -108,8 +93,7 @@ pub enum StrategyKind {
     /// Probabilistic concurrency testing: links get random priorities, and randomly chosen messages
     /// demote their link to the lowest priority.
     Pct,
-    /// Raises the rate of faults, aims them at notable moments, and branches from runs that reached
-    /// rare marks.
+    /// Raises the rate of faults, and aims them at notable moments.
     Guided,
     /// Mostly guided runs, and some of each other strategy.
     Portfolio,

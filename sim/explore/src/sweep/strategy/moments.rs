@@ -18,8 +18,6 @@ pub(super) struct Moment {
     pub(super) node_kind: Option<String>,
     /// A guess of how often it occurs before the calm.
     pub(super) count: u64,
-    /// Whether the run must stay the same until the first occurrence.
-    pub(super) keeps_earlier_faults: bool,
 }
 
 impl Moment {

@@ -8,7 +8,6 @@ use super::{
 };
 use crate::FinishedRun;
 use crate::sweep::Variant;
-use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::{Roster, ScenarioError};
 use squall_engine::sim::ChoicePoint;
@@ -53,14 +52,6 @@ impl Strategy for PortfolioStrategy<'_> {
             Some(strategy) => strategy.plan(variant, task),
             None => self.guided.plan(variant, task),
         }
-    }
-
-    fn shorten(&self, task: Task, plan: &Plan) -> Option<Plan> {
-        self.unguided_strategy(task).unwrap_or(&self.guided).shorten(task, plan)
-    }
-
-    fn branch_event(&self, task: Task) -> Option<EventId> {
-        self.unguided_strategy(task).unwrap_or(&self.guided).branch_event(task)
     }
 
     fn generation(&self) -> Option<u64> {
