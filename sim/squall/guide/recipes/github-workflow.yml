@@ -22,7 +22,7 @@ jobs:
       - run: go test -count=1 ./...
       - if: github.event_name == 'schedule'
         run: >
-          squall sweep shop.toml --strategy portfolio --for 30m
+          squall sweep shop.toml --for 30m
           --set config.programs.orders.environment.RETRY_BUG=false
       - if: failure()
         uses: actions/upload-artifact@v4
