@@ -1,4 +1,4 @@
-//! What lets a run move to another host: the source of its files, archives, and facts of the host.
+//! Support for replaying a run on another host: archives of its files, and the host's properties.
 
 use crate::image::{Image, resolve_below, root_of};
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ pub struct HostFiles {
     pub archive: Option<Archive>,
     /// Pairs of a top-level directory on the nodes and the host directory that is mounted there.
     pub project_mounts: Vec<(PathBuf, PathBuf)>,
-    /// Whether responses list the files that nodes use.
+    /// Whether the tracer's responses list the files that nodes use.
     pub records_use: bool,
 }
 
@@ -43,8 +43,8 @@ pub struct Archive {
     pub variables: Vec<(String, String)>,
     /// The directories that stand in for the user's `PATH`.
     pub search_path: Vec<PathBuf>,
-    /// The name and the cache directory of each image and bind mount. In the file, a tag takes the
-    /// place of each cache directory.
+    /// The name and the cache directory of each image and bind mount. The archive file stores an
+    /// image tag instead of each directory.
     pub images: Vec<(String, PathBuf)>,
     /// The cache directory of the image that has the host's files.
     pub host: PathBuf,
@@ -102,7 +102,7 @@ pub struct UsedFile {
     pub extent: Extent,
 }
 
-/// A request to write an archive. Only a tracer can read the files of subordinate ids.
+/// A request to write an archive. Only the tracer can read the files that subordinate uids own.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct PackRequest {
     pub path: PathBuf,
@@ -127,7 +127,7 @@ pub fn host_facts() -> Vec<(&'static str, String)> {
     Vec::new()
 }
 
-/// Tests in a subprocess whether the tracer can intercept `cpuid`. Arm does not need that.
+/// Tests in a subprocess whether the tracer can intercept `cpuid`. This is not needed on Arm.
 #[must_use]
 pub fn has_cpuid_faulting() -> bool {
     Command::new("/proc/self/exe").arg(CPUID_MARKER).output().is_ok_and(|it| it.status.success())

@@ -13,11 +13,11 @@ use crate::storage::TreeCopy;
 use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeMap;
 
-/// The kernel's memory for a node's namespaces, mounts and directories, roughly.
+/// An estimate of the bytes that the kernel uses for a node's namespaces, mounts and directories.
 const BASE_SIZE: u64 = 4 << 20;
 
 impl Node {
-    /// Returns the bytes that a copy takes. The disk model has a second copy of the files.
+    /// Estimates a copy's size in bytes. Files count twice, because the disk model has them too.
     pub(crate) fn size(&self) -> u64 {
         let memory: u64 = self.processes.values().map(|it| resident_memory(it.host_pid)).sum();
         BASE_SIZE + memory + 2 * self.volumes.used().unwrap_or(0)
@@ -46,7 +46,7 @@ impl Node {
             all().any(|one| all().filter(|it| it.address_space == one.address_space).count() > 1);
         refuse_if(shares_memory || self.shares_descriptor_tables, "processes share their state")?;
         refuse_if(all().any(|process| process.stopped), "a process is stopped")?;
-        // The running nodes must not run out of the tracer's descriptors.
+        // A copy needs descriptors in the tracer. Leave enough of them for the running nodes.
         let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX).min(1 << 15);
         let open = rustix::fs::stat("/proc/self/fd")?.st_size as u64;
         refuse_if(open > limit / 4, "the tracer has too many open files")

@@ -7,7 +7,7 @@ use crate::coverage::Coverage;
 use std::iter::successors;
 
 impl Node {
-    /// Records whether a newly executed program has counters, if the run measures coverage.
+    /// If the run measures coverage, records whether a newly executed program has counters.
     pub(super) fn detect_counters(&mut self, pid: Tid) {
         let shared = self.shared.clone();
         let (mut coverage, process) = (shared.coverage.borrow_mut(), self.process_mut(pid));
@@ -17,7 +17,7 @@ impl Node {
 
     pub(crate) fn read_counters(&self, pid: Tid) {
         let process = &self.processes[&pid];
-        // The memory of a `vfork` child stays with its parent.
+        // A `vfork` child shares its parent's memory, so its counters are read with the parent's.
         if process.has_counters
             && process.vfork_parent.is_none()
             && let Some(coverage) = &mut *self.shared.coverage.borrow_mut()
@@ -26,11 +26,11 @@ impl Node {
         }
     }
 
-    /// Reads a process, and the descendants that `PR_SET_PDEATHSIG` can kill with it.
+    /// Reads the counters of a process and its descendants, which `PR_SET_PDEATHSIG` may kill too.
     pub(super) fn read_counters_before_exit(&self, pid: Tid) {
         for (other, _) in self.processes.iter().filter(|(_, process)| process.has_counters) {
             let parent = |child: &Tid| self.processes.get(child)?.lineage.parent;
-            // A reused pid can close a cycle.
+            // Bound the walk, because a reused pid can make the chain of parents cyclic.
             let mut ancestors = successors(Some(*other), parent).take(self.processes.len());
             if ancestors.any(|ancestor| ancestor == pid) {
                 self.read_counters(*other);
@@ -51,8 +51,8 @@ impl Node {
         self.processes.keys().for_each(|pid| self.read_counters(*pid));
     }
 
-    /// Reads all processes at the end of a run, including those in which only a library may have
-    /// counters. Searching for such libraries at every exit would slow down all programs.
+    /// Reads the counters of all processes at the end of a run. Only this read also searches the
+    /// libraries of uninstrumented executables, because that would be too slow at every exit.
     pub(crate) fn read_final_counters(&self, coverage: &mut Coverage) {
         for (pid, process) in &self.processes {
             coverage.read(&self.threads[pid].tracee, process.threads.len(), process.has_counters);

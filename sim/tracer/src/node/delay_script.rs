@@ -12,7 +12,7 @@ use crate::stack::stack_of;
 use crate::syscall::table;
 use std::collections::BTreeMap;
 
-/// Stands for all threads of the node in a key of [`ScriptState`].
+/// The thread id in a [`ScriptState`] key whose counter covers all threads of the node.
 const ANY_THREAD: i32 = 0;
 
 /// A place at which a thread can be delayed. Syscalls are given by number.
@@ -69,7 +69,7 @@ impl ScriptState {
         state
     }
 
-    /// Counts a pass, and returns its number and the delay that is listed for it.
+    /// Counts a visit to `place`. Returns the visit's number, and the script's delay for it if any.
     fn pass(&mut self, place: &str, thread: i32) -> (u64, Option<Delay>) {
         let Counter { passes, listed } = self.0.entry((place.to_string(), thread)).or_default();
         *passes += 1;
@@ -99,7 +99,7 @@ impl Node {
         Some(delay)
     }
 
-    /// Reports that a fault stalls a thread before a syscall, if the node has a script.
+    /// If the node has a delay script, reports that fault `id` stalls a thread before a syscall.
     pub(super) fn report_stall_fault(&mut self, tid: Tid, syscall: i64, id: u32) {
         let place = self.describe_site(Site::BeforeSyscall(syscall));
         self.report_delay(tid, ThreadDelay { place, fault: Some(id), ..Default::default() });

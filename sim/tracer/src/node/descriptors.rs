@@ -61,7 +61,7 @@ pub(crate) struct RegularFile {
     pub(crate) flags: OFlags,
     /// Whether the file is a memfd that stands in for a file of `/proc`.
     pub(crate) is_generated: bool,
-    /// Whether the next read searches the file for certificates.
+    /// Whether the tracer must scan the file for PEM certificates before the program's next read.
     pub(crate) may_be_pem: bool,
 }
 

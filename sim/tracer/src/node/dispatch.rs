@@ -24,8 +24,8 @@ use std::fmt;
 const WORK_MAX: u64 = 20_000;
 const OVERWORK: u64 = 1_000;
 const OVERWORK_SLEEP: u64 = 5_000_000;
-/// After this many such sleeps in a row, the lower limit applies to all threads of the node. A loop
-/// that moves between threads would otherwise make four million syscalls in each virtual second.
+/// After this many overwork sleeps in a row, the limit drops to `OVERWORK` for all of the node's
+/// threads. Otherwise a loop across threads would make four million syscalls per virtual second.
 const OVERLOAD_SLEEPS: u32 = 4;
 /// With `shuffle_threads`, a thread is preempted before a syscall with probability
 /// `1 / PREEMPTION_ODDS`.
@@ -50,11 +50,11 @@ fn interruption_code(call: Call, interruption: Interruption) -> i64 {
     }
 }
 
-/// The consecutive sleeps for overwork on a node.
+/// Counts how many times in a row a node's threads have been put to sleep for overwork.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Overload {
     sleeps: u32,
-    /// The monotonic time after which a sleep no longer continues the sequence.
+    /// The monotonic time after which the next sleep restarts the count.
     until: u64,
 }
 
@@ -75,8 +75,8 @@ impl Node {
         if self.shared.records_files() {
             self.record_syscall(tid, call);
         }
-        // Pass-through syscalls are trapped only for breakpoints, to be recorded, and in case a
-        // fault makes them fail. That must not change the run otherwise.
+        // A pass-through syscall is trapped only to set breakpoints, to record it, or to let a
+        // fault make it fail. The trap must have no other effect on the run.
         let passes_through =
             || table::passes_through(call) && !self.intercepts_pass_through(call.number);
         if self.maps_code_with_points(call) && passes_through() {
@@ -174,11 +174,11 @@ impl Node {
         self.thread_mut(tid).draws.next_stream(seed, tid, site)
     }
 
-    /// Injects the delay `drawn`, or the one that the node's script lists in its place.
+    /// Injects the random delay `drawn`, or the scripted delay if the node's script replaces it.
     pub(super) fn apply_delay(&mut self, tid: Tid, site: Site, drawn: Option<Delay>) -> Flow {
         match self.apply_delay_script(tid, site, false, drawn) {
             None => {
-                // A script can leave out the stall at a rare site.
+                // If the script dropped a stall at a rare site, the thread is not waiting there.
                 self.thread_at_site.take_if(|waiting| *waiting == tid);
                 return Flow::Continue;
             }
@@ -268,8 +268,8 @@ impl Node {
 
     /// Decides whether a thread keeps running after its syscall has returned `result`.
     fn after_syscall(&mut self, tid: Tid, call: Call, result: i64) -> Flow {
-        // A yield point may lie in a critical section. The thread that has just been woken must
-        // then run before the spinning thread takes the lock again, or it would never get it.
+        // A spinning thread that has woken a futex waiter yields to it. The spinner's yield point
+        // may lie in a critical section, so otherwise the waiter might never get the lock.
         if call.number == nr::futex && result > 0 && !self.threads[&tid].passes.is_empty() {
             self.scheduler.enqueue(tid);
             return Flow::EndTurn;

@@ -14,11 +14,11 @@ use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The signals with which a bug ends any process.
+/// The signals that count as a crash in any process that they kill.
 const CRASH_SIGNALS: [i32; 7] = [SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP];
 /// The signals that are a failure in a server, but may be routine in a script.
 const SERVER_SIGNALS: [i32; 4] = [libc::SIGPIPE, libc::SIGQUIT, libc::SIGXCPU, libc::SIGXFSZ];
-/// How many cores of failed processes a node keeps. Wrappers may fail after their server.
+/// How many cores of failed processes a node keeps. A server's wrappers may fail after it does.
 const FAILED_MAX: usize = 3;
 
 #[derive(Default)]
@@ -30,21 +30,21 @@ pub(super) struct FailedProcesses {
 }
 
 impl FailedProcesses {
-    /// Returns `None` if there are cores.
+    /// Returns a copy for a snapshot, or `None` if the node has kept the core of a failed process.
     pub(super) fn copy(&self) -> Option<FailedProcesses> {
         self.latest.is_empty().then(|| FailedProcesses { latest: VecDeque::new(), ..*self })
     }
 }
 
 struct FailedProcess {
-    /// The directory that has the core, relative to the tracer's scratch directory and to the dump.
+    /// The core's directory. This relative path is the same in the scratch directory and the dump.
     directory: PathBuf,
     dump: Option<ProcessDump>,
     omissions: Vec<String>,
 }
 
 impl Node {
-    /// Records the state of a thread that is about to receive a signal, if that is a failure.
+    /// Records a crash if a thread is about to receive a fatal signal that counts as a failure.
     pub(super) fn record_fatal_signal(&mut self, tid: Tid, signal: i32) -> Result<(), Error> {
         let thread = &self.threads[&tid];
         let is_failure = CRASH_SIGNALS.contains(&signal)
@@ -158,7 +158,7 @@ impl Node {
             copy_tree(writer, &changes, &directory.join("root"))?;
         }
         for (target, changes) in self.volumes.mount_changes() {
-            // In a nested directory, a link from the outer mount could lead out of the dump.
+            // Use flat names. With nested ones, a symlink in an outer mount could escape the dump.
             let name = target.to_string_lossy().replace('%', "%25").replace('/', "%2F");
             copy_tree(writer, &changes, &directory.join("mounts").join(name))?;
         }

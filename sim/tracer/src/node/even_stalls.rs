@@ -1,5 +1,6 @@
-//! Stalls one thread at a time, equally often before each syscall number. A stall with a fixed
-//! probability mostly hits the frequent syscalls, and also delays the threads that should overtake.
+//! Stalls one thread at a time, and gives each syscall number about the same share of the stalls.
+//! With a fixed probability per call, most stalls would hit the frequent syscalls, and would also
+//! delay the threads that should overtake the stalled one.
 
 use crate::random::Random;
 
@@ -20,7 +21,7 @@ pub(super) struct EvenStalls {
     rates: Vec<Rate>,
     /// The monotonic time at which the latest stall ends.
     until: u64,
-    /// The earliest start of the next stall. Without a gap, a single thread would hardly run.
+    /// The earliest start of the next stall. Without a gap, a lone thread would hardly run.
     next: u64,
 }
 

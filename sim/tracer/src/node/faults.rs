@@ -20,7 +20,7 @@ pub(super) struct ActiveFault {
     id: u32,
     fault: SyscallFault,
     random: Random,
-    /// The number of syscalls that the fault has affected or, for a stall, has matched.
+    /// The number of syscalls that the fault has made fail or, for a stall, that have matched it.
     count: u64,
     stalled: Option<StalledThread>,
 }
@@ -30,7 +30,7 @@ struct StalledThread {
     tid: Tid,
     /// The monotonic time at which the stall began.
     since: u64,
-    /// The thread and its syscall, for people.
+    /// A human-readable description of the thread and its syscall.
     description: String,
 }
 
@@ -48,7 +48,7 @@ pub(super) fn dispatch_with_faults(cx: &mut Context<'_>) -> Handled {
         return table::dispatch(cx);
     }
     if matches!(cx.call.number, libc::SYS_recvmsg | libc::SYS_recvmmsg) {
-        // With a limit of 0, the kernel drops passed descriptors and sets `MSG_CTRUNC`.
+        // With `RLIMIT_NOFILE` at 0, the kernel drops passed descriptors and sets `MSG_CTRUNC`.
         let old = process.open_files_limit(None)?;
         process.open_files_limit(Some(&libc::rlimit { rlim_cur: 0, ..old }))?;
         let handled = table::dispatch(cx);
@@ -65,7 +65,7 @@ pub(super) fn dispatch_with_faults(cx: &mut Context<'_>) -> Handled {
 
 impl Node {
     pub(super) fn damage_file(&mut self, damage: &Damage) -> Result<(), Error> {
-        // A full disk would refuse a write to a hole.
+        // Lift a disk-full fault, because damage in a hole of a sparse file needs free space.
         self.set_disk_full(false)?;
         let directories = self.volumes.data_directories();
         let description = self.storage.damage(damage, &directories).during("damage a file")?;
@@ -220,7 +220,7 @@ impl Node {
         true
     }
 
-    /// Fails with `EIO` if a fault decides so for this access to a file on the node's disk.
+    /// Fails with `EIO` if the file is on the node's disk and an active fault selects this access.
     pub(crate) fn inject_io_error(
         &mut self,
         pid: Tid,

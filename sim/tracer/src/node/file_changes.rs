@@ -11,7 +11,7 @@ use crate::syscall::{Fd, log, table};
 
 /// What a syscall can change.
 enum Target {
-    /// The file of the descriptor in the argument with this index.
+    /// The file behind a descriptor. The value is the index of the descriptor's argument.
     Descriptor(usize),
     /// A file that the arguments name, or that only the syscall's handler can find.
     Named,

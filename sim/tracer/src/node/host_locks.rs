@@ -68,7 +68,7 @@ impl HostLocks {
         self.0.is_empty()
     }
 
-    /// Returns a lock of another owner that prevents `wanted`.
+    /// Returns a lock that belongs to another owner and conflicts with `wanted`.
     pub(crate) fn find_conflict(&self, wanted: &HostLock) -> Option<&HostLock> {
         self.0.iter().find(|held| {
             held.overlaps(wanted)
@@ -77,7 +77,7 @@ impl HostLocks {
         })
     }
 
-    /// Removes the bytes of `range` from the locks of its owner.
+    /// Unlocks the bytes of `range` for `range.owner`, and splits locks where necessary.
     pub(crate) fn unlock(&mut self, range: &HostLock) {
         for held in std::mem::take(&mut self.0) {
             if !held.overlaps(range) || held.owner != range.owner {

@@ -19,7 +19,7 @@ pub(super) struct Job {
     /// The wait status of the job's first process, once that has exited.
     status: Option<i32>,
     has_ended: bool,
-    /// The processes that have got `stop_signal`, or `None` if the job is not being terminated.
+    /// The processes that were sent `stop_signal`, or `None` if the job is not being terminated.
     terminated: Option<BTreeSet<Tid>>,
     stop_signal: i32,
     ends_with_first_process: bool,
@@ -62,7 +62,7 @@ impl Node {
         let spawned = sandbox.spawn(command)?;
         self.sdk_files.add_command(command);
         if command.is_program && self.may_restart() {
-            // Under Docker, a restart policy also replaces the network namespace.
+            // When Docker restarts a container's program, the program gets a new network namespace.
             self.network.forget_closed_connections();
         }
         self.failed.program = command.is_program.then_some(id).or(self.failed.program);
@@ -168,7 +168,7 @@ impl Node {
     }
 
     /// Kills all processes of a job. SIGKILL acts even on a stopped tracee, so each process is
-    /// reaped before the next, or the host would decide the order of their exits.
+    /// reaped before the next is killed. Otherwise the host would decide the order of the exits.
     fn kill_job(&mut self, id: JobId) -> Result<(), Error> {
         while let Some((&pid, _)) = self.processes.iter().find(|(_, process)| process.job == id) {
             self.prepare_exit(pid);

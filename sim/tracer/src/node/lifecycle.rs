@@ -106,7 +106,7 @@ impl Node {
         }
         let process = self.process_mut(pid);
         process.files.clear();
-        // A new program starts with few descriptors, and its dynamic loader needs free ones.
+        // End `EMFILE` faults: a new program has few descriptors, and its loader needs free ones.
         process.exhausted_by.clear();
         process.threads.insert(pid);
         process.address_space = space;
@@ -121,7 +121,7 @@ impl Node {
     }
 
     /// Redirects a newly executed program's sources of time and randomness to the tracer: the vDSO,
-    /// `AT_RANDOM` and the processor's own.
+    /// `AT_RANDOM` and the processor's instructions for them.
     fn prepare_program(&mut self, pid: Tid) -> Result<(), Failure> {
         let (shared, random) = (self.shared.clone(), self.random.bytes(16));
         let mut executed = None;
@@ -172,7 +172,7 @@ impl Node {
     /// Inspects the descriptors and counters of a process that is about to exit or to be killed.
     pub(crate) fn prepare_exit(&mut self, pid: Tid) {
         self.process_mut(pid).closing = Closing::of(self, pid, |_| true);
-        // `PR_SET_PDEATHSIG` can kill the children too.
+        // The children may die too, through `PR_SET_PDEATHSIG`, so record which files are open.
         if self.processes.values().any(|process| process.lineage.parent == Some(pid)) {
             self.held_files = crate::syscall::HeldFile::list(self);
         }

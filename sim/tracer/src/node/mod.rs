@@ -113,7 +113,7 @@ pub(crate) struct Node {
     steps: steps::Steps,
     /// The value of [`Request::rare_sites`].
     rare_sites: Option<RareSites>,
-    /// The thread that has last stalled at a rare site, until it continues.
+    /// The thread that most recently stalled at a rare site, or `None` once it has continued.
     thread_at_site: Option<Tid>,
     points: Vec<code_points::Point>,
     script_state: delay_script::ScriptState,
@@ -128,7 +128,7 @@ pub(crate) struct Node {
     /// The files that were open just before a SIGKILL to several processes. Each entry is kept
     /// until the processes that held it have been reaped.
     pub(crate) held_files: Vec<HeldFile>,
-    /// The cookies of inotify's rename events that programs see, by the kernel's cookie.
+    /// Maps the kernel's cookie of each inotify rename event to the cookie that programs see.
     pub(crate) inotify_cookies: BTreeMap<u32, u32>,
     address_spaces: u64,
     /// Whether any two processes share a descriptor table (`CLONE_FILES`).
@@ -149,7 +149,7 @@ pub(crate) struct Node {
     overload: dispatch::Overload,
     /// The value of [`Request::stops_before_changes`].
     stops_before_changes: bool,
-    /// The number of file changes performed after a stop for `stops_before_changes`.
+    /// The number of file changes that went ahead after `stops_before_changes` had paused them.
     announced_changes: u64,
 
     response: Response,
@@ -443,15 +443,15 @@ impl Node {
         self.boot.container.as_ref().is_some_and(|container| container.may_restart)
     }
 
-    /// Returns true if this syscall changes ids, in a container that has only one id mapped.
+    /// Returns true if the syscall changes user or group ids in a container with one mapped id.
     pub(crate) fn lacks_ids_for(&self, number: i64) -> bool {
         self.boot.container.is_some()
             && self.shared.host.has_single_id()
             && crate::syscall::changes_ids(number)
     }
 
-    /// Returns true if this node intercepts a syscall that others pass through. A real `munmap`
-    /// waits for the other CPUs, which makes it a likely place for a thread to fall behind.
+    /// Returns true if this node intercepts a syscall that normally passes through. That includes
+    /// `munmap` under stalls: a real `munmap` waits for other CPUs, so threads often lag there.
     fn intercepts_pass_through(&self, number: i64) -> bool {
         let Preemption { stall_ppm, has_even_stalls, .. } = self.boot.preemption;
         self.lacks_ids_for(number)

@@ -25,7 +25,7 @@ pub(super) enum Delay {
     Stall(u64),
 }
 
-/// How often a thread has drawn at each site, sorted by [`Site::key`].
+/// The number of random draws that a thread has made at each site, sorted by [`Site::key`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct DrawCounts(Vec<(u64, u64)>);
 

@@ -65,16 +65,16 @@ pub(crate) struct Thread {
     /// since.
     pub(super) is_overworked: bool,
     pub(super) passes: Passes,
-    /// The thread's passes of polling sites since it last blocked.
+    /// How many times the thread has passed a site in a polling loop since it last blocked.
     pub(super) site_polls: u64,
-    /// The run's time at the first random stall since the thread last blocked.
+    /// When the thread's first injected stall since it last blocked began, on the run's clock.
     pub(super) stalled_since: Option<u64>,
     pub(super) draws: DrawCounts,
     /// The address of the preemption point at which the thread is delayed.
     pub(super) delayed_at: Option<u64>,
     /// The flags of the thread's latest `clone` syscall.
     pub(crate) clone_flags: u64,
-    /// What the thread's latest `execve` closes if it succeeds.
+    /// The effects of closing the close-on-exec descriptors. They apply if `execve` succeeds.
     pub(crate) closing: Closing,
     /// The formatted syscall that is written to the syscall log once its result is known.
     pub(super) pending_log_entry: Option<String>,
@@ -135,7 +135,7 @@ pub(crate) struct Process {
     pub(crate) address_space: AddressSpace,
     /// A cache of the files that the process's descriptors refer to.
     pub(crate) files: BTreeMap<Fd, File>,
-    /// What the process's exit closes. This is empty until the process is about to exit.
+    /// The effects of closing the process's descriptors. Empty until the process is about to exit.
     pub(crate) closing: Closing,
     /// Whether the process may have a shared writable mapping of a file on the node's disk.
     pub(crate) has_mapped_file: bool,
@@ -193,7 +193,7 @@ impl Process {
         })
     }
 
-    /// Returns the record for the copy of this process that has `host_pid`.
+    /// Returns the record for a snapshot's copy of this process. `host_pid` is the copy's pid.
     pub(super) fn for_copy(&self, host_pid: i32, keys: &Keys) -> Copied<Process> {
         let Process { pidfd, mut files, closing, .. } =
             Process::new(host_pid, self.job, self.address_space, self.started)?;

@@ -17,7 +17,7 @@ use crate::stack::KnownStacks;
 use crate::syscall::table::nr;
 use crate::syscall::{Fd, table};
 
-/// The number of bytes, and of words, at the start of a line that form its template.
+/// A line's template is built from at most this many of its first bytes and words.
 const TEMPLATE_BYTES: u64 = 200;
 const TEMPLATE_WORDS: usize = 12;
 const TEMPLATES_MAX: usize = 1024;
@@ -49,7 +49,7 @@ const RUNTIME_SYSCALLS: [i64; 19] = [
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sites {
     syscalls: Vec<SyscallSites>,
-    /// Sorted by template.
+    /// The templates of output lines, sorted, each with the time at which it was last written.
     templates: Vec<(Vec<u8>, Option<u64>)>,
 }
 
@@ -57,7 +57,7 @@ pub(super) struct Sites {
 struct SyscallSites {
     number: i64,
     stacks: KnownStacks,
-    /// The time for each of `stacks`.
+    /// The monotonic time at which each entry of `stacks` was last seen.
     passed_at: Vec<Option<u64>>,
 }
 
@@ -72,8 +72,8 @@ fn template_of(line: &[u8]) -> Vec<u8> {
 }
 
 impl Node {
-    /// Records a thread's pass of a site, and returns its stall if the site is rare or is due
-    /// for an even stall.
+    /// Records that a thread has reached a site. Returns a stall if the site is rare, or if
+    /// `even_stalls` selects this syscall.
     pub(super) fn pass_site(&mut self, tid: Tid, call: Call, random: &mut Random) -> Option<Delay> {
         let (settings, now) = (self.rare_sites?, self.clock.monotonic);
         let pid = self.threads[&tid].pid;

@@ -100,8 +100,8 @@ pub(crate) enum WaitKey {
     Child,
     /// A signal was sent to the process with this id.
     Signal(Tid),
-    /// A thread of this process is held up, and may have a processor (P) of the Go runtime. Go's
-    /// monitor thread (`sysmon`) waits for this event.
+    /// A thread of this process is blocked or suspended, and may hold a processor (P) of the Go
+    /// runtime. Go's monitor thread (`sysmon`) waits for this event.
     Blocking(Tid),
     Sync(SyncId),
     /// An asynchronous I/O request was submitted or has completed.

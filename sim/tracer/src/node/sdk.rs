@@ -37,7 +37,7 @@ pub(crate) enum Destination {
     Descriptor(Tid, Fd),
 }
 
-/// An SDK that has started, and has no output so far.
+/// An SDK that has started, but is not yet known to have an output file.
 #[derive(Clone, Debug)]
 struct SilentSdk {
     /// The monotonic time at which the SDK was noticed.
@@ -51,20 +51,20 @@ pub(crate) struct SdkFiles {
     /// The default output file of the Antithesis SDKs. Writes to it go to the simulator and are not
     /// stored, so they cannot fail with `ENOSPC`.
     provided: Option<FileKey>,
-    /// The paths of dedicated files: the default path, and any path that a command's environment
-    /// variables select.
+    /// The paths of dedicated files, which hold only SDK records: the default path, and any path
+    /// that a command's environment variables select.
     paths: BTreeSet<PathBuf>,
     /// The files that programs have opened at one of `paths`.
     opened: BTreeSet<FileKey>,
     /// The output paths in the environments of all programs that have been executed.
     declared: BTreeSet<PathBuf>,
-    /// The paths that programs failed to open for appending before any environment declared them.
+    /// The paths that programs could not open for appending, and that are not in `declared` yet.
     failed: BTreeSet<PathBuf>,
     /// The files, pipes and devices that programs have opened at one of the `declared` paths.
     named: BTreeSet<FileKey>,
     /// The descriptors with which files in `named` were opened for writing only.
     writers: BTreeSet<(FileKey, Fd)>,
-    /// The first bytes of the current line of each detected destination.
+    /// For each destination in which records were detected, the first bytes of its current line.
     detected: BTreeMap<Destination, Vec<u8>>,
     /// The destinations that have received records, but are not known to belong to an SDK.
     pub(crate) stray: BTreeSet<Destination>,
@@ -73,13 +73,13 @@ pub(crate) struct SdkFiles {
     /// The unfinished record of each thread; see [`Node::add_sdk_output`].
     held: BTreeMap<Tid, Vec<u8>>,
     silent: BTreeMap<AddressSpace, SilentSdk>,
-    /// The programs whose SDK has an output.
+    /// The programs whose SDK has opened or written to its output file.
     reporting: BTreeSet<AddressSpace>,
     /// Whether a program had no way to report its records.
     pub(crate) has_lost_records: bool,
 }
 
-/// Returns the part of a record's first key that follows `antithesis_`, with the rest of `line`.
+/// Returns the rest of `line` after the `{"antithesis_` prefix with which an SDK record starts.
 /// Returns `None` if `line` is not a record.
 pub(crate) fn record_kind(line: &[u8]) -> Option<&[u8]> {
     line.strip_prefix(b"{")?.trim_ascii_start().strip_prefix(b"\"antithesis_")
@@ -89,7 +89,7 @@ fn to_path(bytes: &[u8]) -> &Path {
     Path::new(OsStr::from_bytes(bytes))
 }
 
-/// Returns the output path that an environment variable selects, if it is one of the SDKs'.
+/// If `name` is an SDK's output variable, returns the output path that `value` selects.
 pub(super) fn selected_path(name: &str, value: &[u8]) -> Option<PathBuf> {
     let [(directory, _), (file, _)] = SDK_VARIABLES;
     if name == directory {
@@ -128,7 +128,7 @@ impl SdkFiles {
         copy
     }
 
-    /// Forgets the files and programs of the previous boot, but not whether they lost records.
+    /// Forgets the previous boot's files and programs. Remembers only whether records were lost.
     pub(super) fn reset(&mut self, volumes: &Volumes) {
         let stat = rustix::fs::lstat(volumes.memory().join(&SDK_FILE[1..]));
         *self = SdkFiles {
@@ -199,7 +199,7 @@ impl SdkFiles {
         }
     }
 
-    /// Returns true if an SDK's output file was opened as `fd`, even if it was closed since.
+    /// Returns true if `fd` is above 2 and was ever opened for writing to an SDK's output file.
     pub(crate) fn may_write_to(&self, fd: Fd) -> bool {
         fd.0 > 2 && self.writers.iter().any(|(_, other)| *other == fd)
     }
@@ -218,7 +218,7 @@ impl SdkFiles {
         self.provided == Some(file)
     }
 
-    /// Returns true for a dedicated file.
+    /// Returns true if `file` is the default output file, or was opened at one of `paths`.
     pub(crate) fn contains(&self, file: FileKey) -> bool {
         self.is_provided(file) || self.opened.contains(&file)
     }
@@ -227,7 +227,7 @@ impl SdkFiles {
         self.detected.contains_key(&destination)
     }
 
-    /// Returns the parts of a write to a detected destination that belong to records.
+    /// Filters a write to `destination`, and returns only the bytes that belong to SDK records.
     pub(crate) fn extract_records(&mut self, destination: Destination, bytes: &[u8]) -> Vec<u8> {
         let head = self.detected.entry(destination).or_default();
         let mut records = Vec::new();
@@ -242,7 +242,7 @@ impl SdkFiles {
                 head.clear();
             }
         }
-        // A descriptor can be reused for another file, so it is detected again for each record.
+        // A descriptor can be reused for another file, so repeat the detection for each record.
         if matches!(destination, Destination::Descriptor(..)) && record_kind(head).is_none() {
             self.detected.remove(&destination);
         }
@@ -255,7 +255,7 @@ impl Node {
         self.processes[&pid].job
     }
 
-    /// Notes the Go SDK in a program that has not run yet.
+    /// If a newly executed program contains the Go SDK, records that SDK as started but silent.
     pub(super) fn expect_go_sdk(&mut self, pid: Tid) {
         if has_go_sdk(&self.threads[&pid].tracee) {
             let sdk = SilentSdk { since: self.clock.monotonic, is_lazy: true };
@@ -263,8 +263,8 @@ impl Node {
         }
     }
 
-    /// Forgets the SDKs that are stopped before they have had time to open their file. A stall or a
-    /// pause can hold up a start for any time.
+    /// Before a kill or a termination, forgets the silent SDKs that may still be starting, so their
+    /// records do not count as lost. A stall or a pause can delay a start indefinitely.
     pub(super) fn excuse_starting_sdks(&mut self) {
         let (now, processes, threads) = (self.clock.monotonic, &self.processes, &self.threads);
         let is_held_up = |tid| !threads[tid].progress.has_blocked;

@@ -33,7 +33,7 @@ impl ProcessImage<'_> {
         self.has_constant(variable.as_bytes())
     }
 
-    /// Returns true if the process needs the platform's library only to report code coverage.
+    /// Returns true if the process has coverage instrumentation, and no sign of an Antithesis SDK.
     pub(crate) fn has_only_coverage(&self) -> bool {
         !self.has_library("_ctypes") && !self.has_native_sdk() && self.has_constant(COVERAGE_PREFIX)
     }
@@ -76,8 +76,9 @@ impl ProcessImage<'_> {
     }
 }
 
-/// Returns true if a newly executed program has the Go SDK. Without cgo, that SDK makes no syscall
-/// unless it has an output file. A build tag can leave the module in a program without its code.
+/// Returns true if a newly executed program has the Go SDK. Syscalls may not reveal it: without
+/// cgo, it makes none unless it has an output file. The build info alone is not proof either,
+/// because a build tag can omit the SDK's code while its module stays listed.
 pub(super) fn has_go_sdk(tracee: &Tracee) -> bool {
     let [_, (variable, _)] = SDK_VARIABLES;
     read_go_build_info(tracee).is_some_and(|info| find(&info, GO_MODULE).is_some())

@@ -35,7 +35,7 @@ impl InitialStack {
         Ok(InitialStack { end: auxv.at(auxiliary.len()).raw(), arguments, environment, auxiliary })
     }
 
-    /// Moves the vectors down, to make room for `variables`, each of which ends with a NUL.
+    /// Moves the vectors down the stack, and adds the NUL-terminated `variables` to `envp`.
     fn write_with(self, tracee: &Tracee, variables: &[String]) -> Result<(), Failure> {
         let (mut words, strings) = (self.arguments, variables.concat());
         words.extend(self.environment);
@@ -55,15 +55,15 @@ impl InitialStack {
 }
 
 impl Node {
-    /// Records the SDKs' variables of a program that has not run yet, and sets those that are
-    /// missing or empty to their defaults.
+    /// Records the SDK variables in a newly executed program's environment. Missing or empty
+    /// variables are set to their defaults.
     pub(super) fn restore_sdk_variables(&mut self, pid: Tid) -> Result<(), Failure> {
         let tracee = &self.threads[&pid].tracee;
         let mut stack = InitialStack::read(tracee)?;
         let job = self.job_of(pid);
         let mut missing = SDK_VARIABLES.to_vec();
         stack.environment.retain(|pointer| {
-            // `read_string` fails for a variable that is too long to be a path.
+            // `read_string` fails beyond `PATH_MAX` bytes, but such a variable cannot be a path.
             let variable = tracee.read_string(Ptr::new(*pointer)).unwrap_or_default();
             self.report_files.declare(job, &variable);
             for (name, _) in SDK_VARIABLES {

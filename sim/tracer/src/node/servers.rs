@@ -25,7 +25,7 @@ pub(super) struct Lineage {
     is_announced: bool,
     /// How often the process has called `execve`.
     executions: u32,
-    /// The parent's `executions` when it created the process.
+    /// The value of the parent's `executions` at the time when it created this process.
     parent_executions: u32,
     /// The former parent, if it exited with 0 during the current request.
     exited_parent: Option<Tid>,
@@ -35,7 +35,7 @@ pub(super) struct Lineage {
     pub(super) parent: Option<Tid>,
     /// See [`ProcessExit::is_main`].
     pub(super) is_main: bool,
-    /// The sockets that the process has bound, or that its parent left to it, with their ports.
+    /// The sockets that the process has bound or has taken over from its exited parent, with ports.
     pub(super) sockets: Vec<(SocketId, u16)>,
 }
 
@@ -99,7 +99,7 @@ impl Node {
         self.processes.values_mut().for_each(|process| process.lineage.exited_parent = None);
     }
 
-    /// Attributes the next outgoing connection to the command of a process.
+    /// Attributes the node's next outgoing connection to the job of process `pid`.
     pub(crate) fn record_connect(&mut self, pid: Tid) {
         self.network.tap.caller = self.processes.get(&pid).map(|process| process.job);
     }
@@ -116,7 +116,7 @@ impl Node {
         let descriptions = &self.descriptions;
         let process = self.processes.get_mut(&pid).expect("the calling process is alive");
         let (job, sockets) = (process.job, &mut process.lineage.sockets);
-        // A port that is bound again and again is listed once for each socket that is still open.
+        // Drop this port's closed sockets, so that repeated binds do not make the list grow.
         sockets.retain(|(old, port)| {
             *port != address.port() || descriptions.of_socket(*old).is_some()
         });
@@ -125,8 +125,8 @@ impl Node {
         self.response.processes.push((job, ProcessEvent::Bound(bound)));
     }
 
-    /// Reports the exit of a process that has been removed from the node. A process that exits with
-    /// 0 may have daemonized, so it leaves its role and its open sockets to its children.
+    /// Reports the exit of a process that has been removed from the node. An exit with 0 may mean
+    /// that it has daemonized, so its children inherit `is_main` and its open sockets.
     pub(super) fn record_exit(
         &mut self,
         job: JobId,
@@ -151,7 +151,7 @@ impl Node {
                 lineage.exited_parent = (status == 0).then_some(pid);
                 has_own_child |= lineage.parent_executions == exited.executions;
             }
-            // The first process may be a script whose commands have daemonized earlier.
+            // The first process may be a script that started daemons, so all orphans are its heirs.
             let is_heir = is_child && exited.is_main || is_first && lineage.parent.is_none();
             lineage.is_main |= is_heir && status == 0;
             remaining_ports.extend(lineage.sockets.iter().filter(|it| is_open(it)).map(|it| it.1));

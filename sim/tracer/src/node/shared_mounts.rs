@@ -11,7 +11,7 @@ use crate::net::SECOND;
 const POLL_INTERVAL: u64 = SECOND / 100;
 
 impl Node {
-    /// Records that a program uses a Unix socket, a FIFO or an inotify watch on `device`.
+    /// Makes the node poll if `device`, where it uses a Unix socket, FIFO or inotify, is shared.
     pub(crate) fn poll_if_shared(&mut self, device: u64) {
         self.polls_shared_mounts |= self.storage.shared_devices().contains(&device);
     }
@@ -24,7 +24,7 @@ impl Node {
             .then(|| POLL_INTERVAL - self.clock.monotonic % POLL_INTERVAL)
     }
 
-    /// Retries the waits for which the kernel has no event.
+    /// If the node polls, wakes the threads whose wait another node can end without a kernel event.
     pub(super) fn poll_shared_mounts(&mut self) {
         if self.next_shared_poll().is_some() {
             for key in [WaitKey::Locks, WaitKey::Fifo, WaitKey::Activity] {

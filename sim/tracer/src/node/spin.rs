@@ -12,11 +12,11 @@ use crate::ipc::CodePoint;
 use crate::ptrace::{Failure, Stop, interrupts};
 use crate::stack::{ProcessCode, stack_of};
 
-/// The limits of a sample, in instructions and in periodic ticks of 100 ms.
+/// Sampling a loop stops after this many instructions, or after `TICKS_MAX` ticks of 100 ms.
 const STEPS_MAX: usize = 30_000;
 const TICKS_MAX: u32 = 100;
 const FRAMES_MAX: usize = 16;
-/// The names of C++ templates can have thousands of characters.
+/// Frames are truncated, because the name of a C++ template can have thousands of characters.
 const FRAME_CHARS_MAX: usize = 240;
 /// An instruction belongs to the loop if it is executed at least this often.
 const ITERATIONS_MIN: usize = 3;
@@ -31,8 +31,8 @@ const GENERATED_CODE_ADVICE: [&str; 4] = [
 /// An executed instruction: the stack pointer, and then the instruction's address.
 type Step = [u64; 2];
 
-/// Returns the addresses of the repeated instructions in the outermost function of a loop, best
-/// first.
+/// Returns the candidates for a yield point, best first: the addresses of the repeated instructions
+/// in the loop's outermost function.
 ///
 /// A point in a callee, such as `pthread_mutex_lock`, would also slow down its other callers. The
 /// best instruction is the first one of the outermost loop, where a lock is least likely to be
@@ -44,14 +44,14 @@ fn rank_candidates(mut steps: Vec<Step>) -> Vec<u64> {
     let Some(outermost) = repeated.last().map(|same| same[0][0]) else { return Vec::new() };
     repeated.retain(|same| same[0][0] == outermost);
     let fewest = repeated.iter().map(|same| same.len()).min().unwrap_or_default();
-    // A sample begins and ends within an iteration, so the counts of one loop can differ by 1.
+    // A sample can start and end mid-iteration, so counts within one loop can differ by 1.
     let (outer, inner): (Vec<&[Step]>, _) = repeated.iter().partition(|it| it.len() <= fewest + 1);
     outer.iter().chain(&inner).map(|same| same[0][1]).collect()
 }
 
 impl Node {
-    /// Prints the rest of the diagnosis of a thread that has come to `stop`. Returns true if that
-    /// stop has been handled.
+    /// Finishes the hang diagnosis once the thread has stopped: prints its stack and any advice.
+    /// Returns true if `stop` needs no further handling.
     pub(super) fn complete_diagnosis(
         &mut self,
         tid: Tid,
@@ -73,7 +73,8 @@ impl Node {
         Ok(is_handled)
     }
 
-    /// Handles a stop after which a spinning thread simply continues. Returns false for any other.
+    /// Handles a stop that does not end a spin: a trap or an emulated instruction. Returns false
+    /// for any other stop.
     fn handle_transparent_stop(&self, tid: Tid, stop: Stop) -> Result<bool, Failure> {
         match stop {
             Stop::Signal(libc::SIGSEGV) => self.emulate_instruction(tid),
@@ -111,7 +112,7 @@ impl Node {
         Ok(lines)
     }
 
-    /// Single-steps a thread. The sample is empty if the thread comes to any other stop.
+    /// Single-steps a thread and returns its instructions, or none if another kind of stop occurs.
     fn sample_instructions(&mut self, tid: Tid, turn: &mut Turn) -> Result<Vec<Step>, Failure> {
         let (mut steps, mut ticks) = (Vec::new(), 0);
         while steps.len() < STEPS_MAX && ticks < TICKS_MAX {
@@ -133,7 +134,7 @@ impl Node {
         code.mappings().iter().any(|it| it.range.contains(&address) && !it.has_file())
     }
 
-    /// Returns the point for an instruction, unless it is generated code or cannot be trapped.
+    /// Returns a yield point for `address`, unless its code is generated or cannot be trapped.
     fn point_at(&self, tid: Tid, address: u64) -> Option<CodePoint> {
         let tracee = &self.threads[&tid].tracee;
         if !can_have_breakpoint(&tracee.read_code(address)) {

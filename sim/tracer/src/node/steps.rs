@@ -11,18 +11,18 @@ use crate::error::Error;
 use crate::ipc::Clock;
 use crate::stack::stack_of;
 
-/// A thread sleeps after this many passes of polling sites. With a prime, the sleeps fall on each
-/// site of a loop in turn, and so not always within its lock.
+/// A thread sleeps once per this many passes through polling sites. The number is prime, so the
+/// sleeps rotate through a loop's sites and do not always occur while the loop holds its lock.
 const PASSES_PER_SLEEP: u64 = 61;
-/// The sleeps grow until a pass takes this many steps, which is about its cost on the host.
+/// Sleeps lengthen until each pass costs this many steps, which is about its real cost on the host.
 const STEPS_PER_PASS_MAX: u64 = 16;
 const STEP_TIME_MIN: u64 = 1_000;
-/// A node may be busy for this many nanoseconds on end.
+/// The longest that a node may run without blocking, in nanoseconds, before the run is ended.
 const BUSY_MAX: u64 = 15_000_000_000;
-/// A busy period ends if no thread has to be put to sleep for the time of this many steps.
+/// A busy period ends after this many step times without a forced sleep.
 const IDLE_STEPS: u64 = 10_000;
-/// The least nanoseconds between two garbage collections of Go. Each takes 4 MB of allocations or
-/// more, for which a real machine needs about this long.
+/// The minimum interval between Go's garbage collections, in nanoseconds. A collection follows at
+/// least 4 MB of allocations, which take about this long on a real machine.
 const COLLECTION_INTERVAL: u64 = 4_000_000;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -43,7 +43,7 @@ impl Node {
         self.boot.preemption.step_time > 0 || super::sync_sites::searches_all_files(&self.boot)
     }
 
-    /// Returns the node's clocks at the start of a request that has the clocks `requested`.
+    /// Returns the node's clocks for a new request: `requested` plus the node's remaining `lead`.
     pub(super) fn catch_up(&mut self, requested: Clock) -> Clock {
         let elapsed = requested.monotonic.abs_diff(self.clock.monotonic - self.steps.lead);
         let lead = self.steps.lead.saturating_sub(elapsed);

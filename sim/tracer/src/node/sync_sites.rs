@@ -1,5 +1,5 @@
-//! Stalls threads at a random subset of their program's synchronisation sites, and lets time pass
-//! at the sites of loops that poll.
+//! Stalls threads at a random subset of their program's synchronisation sites. Also advances
+//! virtual time at the sites in polling loops.
 //!
 //! A breakpoint costs as much as a syscall, so a site loses its breakpoint after a few passes,
 //! until the next round. That does not depend on which stalls a delay script keeps.
@@ -18,14 +18,15 @@ use crate::stack::{Mapping, ProcessCode, SyncSite};
 use std::ops::Range;
 
 const STREAM: u64 = u64::from_be_bytes(*b"syncsite");
-/// A boot with overlapping stalls draws one of these percentages of sites, each with a divisor of
-/// the longest stall. Many long stalls would add up to a program's timeouts.
+/// Pairs of the percentage of sites that stall and a divisor for the longest stall. A boot with
+/// overlapping stalls draws one pair. More sites get shorter stalls, because many long stalls would
+/// add up and trigger the program's timeouts.
 const INTENSITIES: [(u64, u64); 3] = [(10, 1), (30, 2), (100, 4)];
-/// The numbers of passes in one round at which an armed site can stall.
+/// The possible sizes of a site's *window*: the number of passes per round at which it can stall.
 const WINDOWS: [u64; 5] = [1, 2, 4, 8, 16];
 const EXCLUSIVE_INTENSITY: (u64, u64) = (100, 8);
 const EXCLUSIVE_WINDOW: u64 = 32;
-/// An exclusive stall begins at one in this many passes, unless a thread is already stalled.
+/// In exclusive mode, a pass stalls with odds of one in this number, unless a stall is in progress.
 const PASSES_PER_EXCLUSIVE_STALL: u64 = 6;
 /// The length of a round, as a multiple of the longest stall.
 const ROUND_STALLS: u64 = 100;
@@ -36,11 +37,11 @@ struct ArmedSite {
     site: SyncSite,
     /// The code that the breakpoint has replaced.
     original: CodeUnit,
-    /// The passes of a round that can stall, or 0 for a site that only polls.
+    /// The number of passes per round that can stall, or 0 if the site is armed only for polling.
     window: u64,
-    /// The passes of the window that are left in this round.
+    /// The number of passes that remain of `window` in this round.
     left: u64,
-    /// The passes within all windows so far.
+    /// The total number of passes that could have stalled, over all rounds.
     passes: u64,
 }
 
@@ -55,7 +56,7 @@ pub(super) struct ArmedSites {
     stalled_until: u64,
 }
 
-/// Returns true if the sites of all programs and libraries are needed, and not only those of Go.
+/// Returns true if all programs and libraries are searched for sites, rather than only Go code.
 pub(super) fn searches_all_files(boot: &Boot) -> bool {
     boot.preemption.sync_stall > 0 || boot.preemption.yields_at_all_sites
 }
@@ -84,8 +85,8 @@ impl Policy {
         if random.below(100) >= self.density {
             0
         } else if self.is_exclusive {
-            // `pthread_create` has so many sites that a short thread would nearly always run within
-            // its creator's stall. The calls into glibc remain sites.
+            // Skip glibc: `pthread_create` has so many sites that a short-lived thread would nearly
+            // always finish while its creator is stalled. The calls into glibc remain sites.
             if mapping.path.ends_with("/libc.so.6") { 0 } else { EXCLUSIVE_WINDOW }
         } else {
             random.choose(&WINDOWS)
@@ -124,7 +125,7 @@ impl Node {
         Ok(())
     }
 
-    /// Gives the spent sites of a thread's process a new window, if their round is over.
+    /// If the thread's process is due for a new round, rearms the sites whose window is used up.
     pub(super) fn begin_due_round(&mut self, tid: Tid) -> Result<(), Failure> {
         let (thread, now) = (&self.threads[&tid], self.clock.monotonic);
         let process = self.processes.get_mut(&thread.pid).expect("a live thread has a process");
@@ -132,7 +133,7 @@ impl Node {
         if next_round.take_if(|start| *start <= now).is_none() {
             return Ok(());
         }
-        // `munmap` is not intercepted, so a library may be gone.
+        // The tracer does not track `munmap`, so check that each site is still mapped.
         let code = ProcessCode::read(thread.tracee.host_tid);
         for armed in all.iter_mut().filter(|armed| armed.left == 0 && armed.window > 0) {
             let mut files = code.mappings().iter().filter(|mapping| mapping.has_file());
@@ -178,8 +179,8 @@ impl Node {
         Ok(flow)
     }
 
-    /// Counts a pass, and draws its stall. A window has one or two overlapping stalls on average.
-    /// Goroutines move between threads, so the draw does not depend on the thread.
+    /// Counts a pass, and draws its stall. In overlapping mode, a window averages one or two
+    /// stalls. The draw does not depend on the thread, because goroutines move between threads.
     fn stall_in_window(&mut self, tid: Tid, index: usize) -> Flow {
         let round = self.boot.preemption.sync_stall.saturating_mul(ROUND_STALLS);
         let (now, seed, is_alone) = (self.clock.monotonic, self.boot.seed, self.threads.len() == 1);

@@ -11,9 +11,9 @@ use crate::ipc::{ProcessEvent, UncaughtException};
 
 const HEADERS: [&str; 2] =
     ["Traceback (most recent call last):\n", "  + Exception Group Traceback (most recent call"];
-/// The outermost frames of a script, and of `python -m`.
+/// The name of the outermost traceback frame when Python runs a script, and under `python -m`.
 const MAIN_FRAMES: [&str; 2] = ["<module>", "_run_module_as_main"];
-/// The variables with which the interpreter chooses colours without asking the terminal.
+/// With any of these variables, Python decides on colours without checking for a terminal.
 const COLOUR_VARIABLES: [&str; 4] = ["NO_COLOR=", "FORCE_COLOR=", "PYTHON_COLORS=", "TERM=dumb"];
 const LINE_SIZE_MAX: usize = 4096;
 
@@ -35,7 +35,7 @@ struct Traceback {
     partial_line: Vec<u8>,
 }
 
-/// The last line of a traceback that reaches the top of the main thread.
+/// The last line of a traceback whose outermost frame is one of `MAIN_FRAMES`.
 struct Ending {
     line: String,
     is_in_pieces: bool,
@@ -57,7 +57,7 @@ impl Tracebacks {
             }
             let line = std::mem::take(&mut traceback.partial_line);
             let line = String::from_utf8_lossy(&line);
-            // The lines of an exception group have a margin.
+            // Python prefixes the lines of an exception group with this margin.
             let line = line.strip_prefix("  | ").unwrap_or(&line);
             traceback.lines += 1;
             if traceback.lines == 2 && !MAIN_FRAMES.iter().any(|frame| line.contains(frame)) {

@@ -18,13 +18,13 @@ use crate::ptrace::{Failure, Tracee};
 
 /// The number of earlier passes with which a pass is compared.
 const RECENT_PASSES: usize = 4;
-/// One in this many polls stops up to `OVERRUN_MAX` instructions after the point.
+/// Once per this many polls, the thread *overruns* the point by up to `OVERRUN_MAX` instructions.
 const OVERRUN_PERIOD: u64 = 8;
 const OVERRUN_MAX: u64 = 256;
-/// The difference between consecutive overruns. It is odd, so that every length occurs.
+/// The step between consecutive overrun lengths. It is odd, so that every length occurs.
 const OVERRUN_STRIDE: u64 = 37;
-/// The poll at which one iteration of the loop is single-stepped to find its atomic instructions.
-/// From then on, one in `OVERRUN_PERIOD` polls stops before one of them.
+/// At the poll with this number, the tracer single-steps one iteration to find the loop's atomic
+/// instructions. From then on, one in `OVERRUN_PERIOD` polls stops before such an instruction.
 const SEARCH_POLL: u64 = 60;
 const SEARCH_STEPS: u64 = 50_000;
 
@@ -75,7 +75,7 @@ impl Passes {
 }
 
 /// Executes up to `limit` instructions, and passes the address and the code of each to `visit`.
-/// Returns false if the thread has come to a breakpoint, a syscall or another stop before.
+/// Returns false if a breakpoint, a syscall or another stop ends the stepping early.
 fn step_through(
     tracee: &mut Tracee,
     limit: u64,
@@ -99,7 +99,7 @@ fn step_through(
 
 impl Node {
     /// Ends the turn of a thread that has executed the instruction at a yield point. `registers`
-    /// are those before that instruction.
+    /// holds the values from before that instruction.
     pub(super) fn pass_yield_point(
         &mut self,
         tid: Tid,
@@ -130,7 +130,7 @@ impl Node {
                     self.warn(Warning::LongLoop);
                 }
             }
-            // Another thread can have replaced generated code since the search.
+            // Check again: another thread may have replaced JIT-compiled code since the search.
             Target::Atomic(address) if is_atomic(&tracee.read_code(address)) => {
                 turn.unhandled_stop = tracee.run_to(&[address])?;
             }

@@ -28,7 +28,7 @@ pub(crate) const KERNEL_RELEASE: &str = "6.1.0";
 pub(crate) const KERNEL_VERSION: &str = "#1 SMP";
 /// Nanoseconds per clock tick (`USER_HZ` is 100).
 const TICK: u64 = 10_000_000;
-/// The beginning of the name of a memfd that stands in for a file of `/proc`. The path follows.
+/// The name of a memfd that stands in for a file of `/proc` is this prefix plus the relative path.
 const MEMFD_PREFIX: &str = "squall:/proc/";
 
 /// The source of the contents that a program gets when it opens a file in `/proc`.
@@ -161,8 +161,8 @@ pub(crate) fn path_of(copy: &impl AsRawFd) -> Option<String> {
     name.strip_prefix(MEMFD_PREFIX).map(String::from)
 }
 
-/// Generates the contents of an open file again if it is about to be read from its beginning.
-/// `offset` is `None` for the current file offset.
+/// Regenerates an open file's contents if the next read starts at its beginning. `offset` is `None`
+/// if the read uses the current file offset.
 pub(crate) fn refresh(cx: &mut Context<'_>, fd: Fd, offset: Option<u64>) -> Result<(), Failure> {
     let memfd = File::from(cx.copy(fd)?);
     let is_at_start = offset.map_or_else(|| rustix::fs::tell(&memfd), Ok)? == 0;

@@ -1,5 +1,5 @@
 //! The signals that the tracer itself handles. They interrupt the tracer's `waitpid` while a traced
-//! thread computes for a long time. Only a diagnosis stops that thread.
+//! thread computes for a long time. That thread is stopped only to diagnose a suspected hang.
 //!
 //! The signals are blocked outside [`interruptible`], so that no other syscall of the tracer fails
 //! with `EINTR` or transfers fewer bytes. `SA_RESTART` would not cover all syscalls.
@@ -24,7 +24,7 @@ const BLOCKED: u64 = 1 << (SIGNALS[0] - 1) | 1 << (SIGNALS[1] - 1) | 1 << (SIGNA
 
 static TICKED: AtomicBool = AtomicBool::new(false);
 static DIAGNOSE: AtomicBool = AtomicBool::new(false);
-/// Whether a diagnosis has been begun, and is completed at the running thread's next stop.
+/// Whether a hang diagnosis is in progress. It is completed at the running thread's next stop.
 static IS_DIAGNOSING: AtomicBool = AtomicBool::new(false);
 static TERMINATED: AtomicBool = AtomicBool::new(false);
 /// The memory limit of the running node, in bytes.
@@ -63,8 +63,8 @@ fn set_signal_mask(mask: u64) {
     unsafe { libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &mask, 0_u64, 8_u64) };
 }
 
-/// Delivers the pending signals, and lets new ones interrupt `wait`, whose caller handles `EINTR`.
-/// A signal that arrives before `wait` blocks is acted on at the next tick.
+/// Calls `wait` with the tracer's signals unblocked. The caller must handle `EINTR`. A signal that
+/// arrives before `wait` blocks is acted on at the next tick.
 pub(crate) fn interruptible<T>(wait: impl FnOnce() -> T) -> T {
     set_signal_mask(0);
     let result = wait();

@@ -238,7 +238,8 @@ impl Tracee {
     /// mask, or is null.
     pub(crate) fn interrupt(&mut self, code: i64, mask: Address) -> Result<(), Failure> {
         if RESTARTS_WITH_SAVED_ARGUMENT && code != i64::from(libc::EINTR) {
-            // These syscalls do what those below do, and ignore their first argument.
+            // As in the branches below, but with syscalls that ignore their first argument. They
+            // can thus carry the program's first argument, which the kernel saves for the restart.
             let number = if mask.is_null() { libc::SYS_getpid } else { libc::SYS_ppoll };
             let first = self.registers.call().arguments[0];
             self.execute_raw(Call::new(number, &[first, 0, 0, mask.raw(), 8]))?;
@@ -262,7 +263,7 @@ impl Tracee {
         self.run_to_syscall_stop()?;
         let registers = self.registers()?;
         let entry = registers.instruction_pointer();
-        // The register set of a 32-bit program ends before this register.
+        // In a 32-bit program, the register set is too short to fill this field, so it stays 0.
         if entry == 0 {
             Err("only 64-bit programs are supported").during("execute a program")?;
         }

@@ -1,5 +1,5 @@
-//! Injects syscalls into a thread in any kind of stop, through the code in the clock file. Unlike
-//! [`Tracee::execute`], this uses none of the program's memory, and can undo itself completely.
+//! Injects syscalls into a thread in any kind of stop, using a code stub in the mapped clock file.
+//! Unlike [`Tracee::execute`], this uses none of the program's memory and is fully reversible.
 
 use super::{Address, Failure, Position, SignalSet, Stop, Tracee, checked};
 use crate::arch::{Call, ClockPage, Registers, VECTOR_REGISTER_SET};
@@ -16,7 +16,7 @@ pub(crate) struct Remote {
     registers: Registers,
 }
 
-/// A thread of a program, which returns to its previous stop when this is dropped.
+/// A program's thread, borrowed for injected syscalls. Dropping this restores its previous stop.
 pub(crate) struct Borrowed {
     pub(crate) remote: Remote,
     mask: SignalSet,
@@ -90,7 +90,7 @@ impl Remote {
         Ok(checked(self.tracee.registers()?.call().arguments[0] as i64)? as u64)
     }
 
-    /// Gives this thread the registers, the signal mask and the stop of `original`.
+    /// Copies the registers and signal mask of `original`, and puts this thread in the same stop.
     pub(crate) fn imitate(&self, original: &Borrowed) -> Result<Tracee, Failure> {
         let mut bytes = vec![0_u8; REGISTER_SET_SIZE_MAX];
         let size = original.remote.tracee.read_register_set(VECTOR_REGISTER_SET, &mut bytes)?;

@@ -4,7 +4,7 @@ use super::{Address, Failure, Position, Stop, Tracee};
 use crate::arch::{BREAKPOINT, CODE_BYTES, CodeUnit, STEP_CODES, exclusive_sequence_exits};
 
 impl Tracee {
-    /// Returns the code at `address`, as much as the functions of `arch` need and as is mapped.
+    /// Returns up to `CODE_BYTES` bytes of code at `address`, or fewer if the mapping ends sooner.
     pub(crate) fn read_code(&self, address: u64) -> Vec<u8> {
         let read = |count| self.read_array(Address::new(address), count);
         read(CODE_BYTES).or_else(|_| read(4096 - address as usize % 4096)).unwrap_or_default()
@@ -35,7 +35,7 @@ impl Tracee {
         if originals.is_empty() {
             return Ok(None);
         }
-        // Every syscall must stop the thread, or the child of a `fork` would keep the breakpoint.
+        // Stop at every syscall. Otherwise a `fork` could copy the breakpoint into a child.
         self.resume(0, true)?;
         let stop = self.wait()?;
         for (address, original) in originals.into_iter().rev() {

@@ -50,7 +50,7 @@ const LIMITS: [(Resource, u64); 13] = [
     (Resource::Stack, 8 << 20),
 ];
 
-/// Lists the hard limits of the host that are below those of a command.
+/// Lists the host's hard resource limits that are lower than the defaults in `LIMITS`.
 pub(crate) fn describe_lowered_limits() -> String {
     let describe = |(resource, wanted): (Resource, u64)| {
         let most = process::getrlimit(resource).maximum.filter(|most| *most < wanted)?;
@@ -151,7 +151,7 @@ impl Launcher<'_> {
     }
 }
 
-/// Returns the resource limits that the node's settings give. Fails if the host does not allow one.
+/// Returns the resource limits in the node's settings. Fails if one exceeds the host's hard limit.
 fn configured_limits(boot: &Boot) -> Result<Vec<(Resource, u64)>, Error> {
     let (limits, mut configured) = (boot.limits, Vec::new());
     let open_files = crate::syscall::capped_open_files(boot).or(limits.open_files);

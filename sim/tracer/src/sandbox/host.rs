@@ -60,7 +60,8 @@ pub(crate) struct Host {
     pub(super) id_mapping: IdMapping,
     pub(crate) archive: Option<Archive>,
     pub(super) project_mounts: Vec<(PathBuf, PathBuf)>,
-    /// The devices of the host's root and the project. Their file times are kept, even on tmpfs.
+    /// The device numbers of the host's root and the project. Their files keep their timestamps,
+    /// even if the device is a tmpfs.
     pub(crate) source_devices: Vec<u64>,
     pub(super) var: Skeleton,
     pub(super) run: Skeleton,
@@ -100,7 +101,7 @@ impl Host {
         let base = MOUNT_POINTS.iter().map(Path::new).find(|path| path.is_dir());
         let base = base.ok_or("/dev/pts does not exist").during("mount a tmpfs")?;
         mounts::tmpfs(base, 1 << 40)?;
-        // The node's network stack answers the queries to this address.
+        // The DNS server's address. The node's emulated network stack answers queries to it.
         let server =
             if settings.has_name_faults { RESERVED_NAME_SERVER } else { Ipv4Addr::LOCALHOST };
         let HostFiles { archive, project_mounts, .. } = settings.host_files.clone();
@@ -158,7 +159,7 @@ impl Host {
             self.source_devices.push(metadata.dev());
             let target = self.root().join(place.file_name().unwrap_or_default());
             create_directory(&target)?;
-            // A node with a `user` could not enter a private directory, as from `mktemp -d`.
+            // Mirror a private directory, as from `mktemp -d`. A node's `user` could not enter it.
             if metadata.mode() & 0o005 == 0o005 {
                 mounts::bind(&source, &target)?;
             } else {
@@ -168,7 +169,7 @@ impl Host {
         Ok(())
     }
 
-    /// Returns the tracer's path of a host file, which may come from an archive.
+    /// Returns where the tracer finds a host file: in the archive if there is one, else at `path`.
     pub(super) fn locate(&self, path: impl AsRef<Path>) -> PathBuf {
         let path = path.as_ref();
         self.archive.as_ref().map_or_else(|| path.to_owned(), |archive| archive.locate(path))

@@ -18,7 +18,7 @@ use std::os::fd::{AsRawFd, IntoRawFd};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
-/// Returns the files that distinguish a node from the others, each without its last newline.
+/// Returns the path and contents of each file that identifies a node, without the final newline.
 pub(super) fn identity(host: &Host, boot: &Boot) -> Vec<(&'static str, String)> {
     let mut random = Random::new(boot.address.to_bits().into());
     let [a, b, c, d] = boot.address.octets();
@@ -59,7 +59,7 @@ impl Init<'_> {
         while control.read_exact(&mut bytes).is_ok() {
             let result = match i32::from_ne_bytes(bytes) {
                 namespaces::FORK => sys::fork(0, || self.launcher.run(control)).map(drop),
-                // The signal returns init to a ptrace-stop.
+                // After replying, init signals itself in order to enter a ptrace-stop again.
                 request => ipc::send(&mut control, &namespaces::answer(request, last_id.as_ref()))
                     .and_then(|()| Ok(process::kill_process(process::getpid(), Signal::USR1)?)),
             };
@@ -69,7 +69,7 @@ impl Init<'_> {
         }
     }
 
-    /// Returns the result of [`namespaces::open_last_id`].
+    /// Sets up the node. For a snapshot's copy, returns the file from [`namespaces::open_last_id`].
     fn set_up(&self, control: &UnixStream) -> Result<Option<File>, Error> {
         process::set_parent_process_death_signal(Some(Signal::KILL)).during("watch the tracer")?;
         sys::reset_signals();
@@ -82,7 +82,7 @@ impl Init<'_> {
         // socket get higher numbers.
         for _ in 0..3 {
             let _ = match self.boot.container {
-                // A pipe has an inode of its own, by which the tracer recognises `/proc/1/fd/1`.
+                // A pipe has a unique inode, which lets the tracer recognise `/proc/1/fd/1`.
                 Some(_) => rustix::pipe::pipe().during("create a pipe")?.0.into_raw_fd(),
                 None => File::open("/dev/null").during("open /dev/null")?.into_raw_fd(),
             };
@@ -114,7 +114,7 @@ impl Init<'_> {
         Ok(last_id)
     }
 
-    /// Mounts the overlay on [`Boot::working_dir`]. Without one, that directory is read-only.
+    /// Mounts the overlay on [`Boot::working_dir`]. With no overlay, the directory is read-only.
     fn mount_working_dir(&self, root: &Path) -> Result<(), Error> {
         let (Some(path), Some(layers)) = (&self.boot.working_dir, &self.volumes.working_dir) else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! A writable overlay of a tmpfs on a directory of the cache: an image, or a copy of host files.
+//! An overlayfs with a writable tmpfs on top of a cached image or a cached copy of host files.
 //!
 //! A container's root and its `mounts` are such overlays. Only its `volumes` are in the disk model.
 
@@ -22,7 +22,7 @@ pub(super) struct Layers {
     directory: PathBuf,
     pub(super) tree: Tree,
     pub(super) device: u64,
-    /// The part of `tree` that nodes see.
+    /// The path within `tree` that nodes see at the mount point.
     pub(super) top: PathBuf,
 }
 
@@ -34,7 +34,7 @@ impl Layers {
         Layers::open(directory, root)
     }
 
-    /// Mounts a directory of the host. The kernel refuses one that has other mounts below it.
+    /// Mounts an overlay on a host directory. The kernel refuses if the directory has submounts.
     pub(super) fn mount_host_directory(
         host: &Host,
         path: &Path,
@@ -52,7 +52,7 @@ impl Layers {
         Ok(Layers { directory, tree, device, top: PathBuf::new() })
     }
 
-    /// Returns the file system of `mount`. That of a shared one is created by its first node.
+    /// Returns the overlay for `mount`. A shared mount's overlay is created once, and then reused.
     pub(super) fn for_mount(host: &Host, mount: &Mount, size: u64) -> Result<Rc<Layers>, Error> {
         let mut shared = host.shared_mounts.borrow_mut();
         if let Some((_, layers)) =
@@ -70,7 +70,7 @@ impl Layers {
         Ok(layers)
     }
 
-    /// Returns the tracer's path of what nodes see.
+    /// Returns the path at which the tracer can access the files that nodes see.
     pub(super) fn contents(&self) -> PathBuf {
         self.tree.path().join(&self.top)
     }

@@ -1,4 +1,4 @@
-//! The state of a node's namespaces that belongs to no process. Only init can read and set it.
+//! Reads and sets namespace-wide state, such as the last assigned pid. Only init can do so.
 
 use super::mounts;
 use super::tree::sorted_entries;
@@ -14,13 +14,14 @@ pub(super) const FORK: i32 = 0;
 pub(super) const DESCRIBE: i32 = -1;
 const LAST_ID: &str = "sys/kernel/ns_last_pid";
 
-/// Opens the file with the last id, which stays writable when `proc` becomes read-only.
+/// Opens `ns_last_pid` through a cloned mount, so it stays writable after `proc` becomes read-only.
 pub(super) fn open_last_id(proc: &Path) -> Option<File> {
     let (mount, flags) = (mounts::clone_tree(proc).ok()?, OFlags::WRONLY | OFlags::CLOEXEC);
     rustix::fs::openat(mount, LAST_ID, flags, Mode::empty()).ok().map(File::from)
 }
 
-/// Handles a request in init. Returns the last pid, and for [`DESCRIBE`] processes and IPC objects.
+/// Handles a request in init. Returns the last pid and, for [`DESCRIBE`], a listing of the
+/// processes and IPC objects.
 pub(super) fn answer(request: i32, last_id: Option<&File>) -> Option<(i32, String)> {
     if request != DESCRIBE {
         last_id?.write_all_at(request.to_string().as_bytes(), 0).ok()?;

@@ -174,7 +174,7 @@ impl Sandbox {
         answer.ok_or(io::ErrorKind::Unsupported.into())
     }
 
-    /// Returns the last process id, and a description of the processes and the objects of IPC.
+    /// Returns the last assigned pid, and a listing of the node's processes and IPC objects.
     pub(crate) fn describe_namespaces(&self) -> io::Result<(i32, String)> {
         self.ask_init(namespaces::DESCRIBE)
     }

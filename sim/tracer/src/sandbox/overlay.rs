@@ -24,11 +24,11 @@ pub(super) struct Attached {
     pub(super) layers: Rc<Layers>,
 }
 
-/// The layout of one boot. All paths are relative and have no symbolic links.
+/// The mount layout of one boot. All paths are relative to the root and have no symbolic links.
 pub(super) struct Overlay {
     pub(super) root: Layers,
     pub(super) attached: Vec<Attached>,
-    /// The volumes on the node's disk, sorted. Omits those that are populated with their parent.
+    /// The volumes on the node's disk, sorted. Omits nested volumes that their parent volume fills.
     pub(super) volumes: Vec<PathBuf>,
     tmpfs: Vec<PathBuf>,
     /// The paths whose contents this boot has replaced, even in a restarted container.
@@ -42,8 +42,8 @@ pub(super) struct Overlay {
 }
 
 impl Overlay {
-    /// Creates everything that a boot expects in `root` except [`Boot::files`]. A volume that the
-    /// image lacks is created for `owner`. `mounted` has an entry for each of the boot's mounts.
+    /// Prepares `root` for a boot, except for [`Boot::files`]. If the image lacks a volume's
+    /// directory, creates it for `owner`. `mounted` has one overlay for each of the boot's mounts.
     pub(super) fn new(
         root: Layers,
         mounted: &[Rc<Layers>],
@@ -113,7 +113,7 @@ impl Overlay {
         self.enclosing_mount(path).is_some_and(|mount| self.is_volume(mount))
     }
 
-    /// Returns the file system that the node sees at `path`, and the path within that.
+    /// Returns the file system that the node sees at `path`, and the path within that file system.
     pub(super) fn locate<'a>(&'a self, path: &Path, disk: &'a Tree) -> (&'a Tree, PathBuf) {
         if self.is_in_volume(path) {
             return (disk, path.to_owned());
@@ -128,7 +128,7 @@ impl Overlay {
     }
 
     /// Creates the missing mount points and the working directory, each in the file system of its
-    /// parent. Adds those on the disk to `created`.
+    /// parent. Paths that are created on the node's disk are added to `created`.
     pub(super) fn create_mount_points(
         &self,
         disk: &Tree,
@@ -260,7 +260,7 @@ impl Overlay {
         Ok(())
     }
 
-    /// Creates a directory for `owner` unless it exists, and its missing parents for root.
+    /// Creates a missing directory, owned by `owner`. Any missing parents are owned by root.
     fn create_directories(&self, path: &Path, owner: Owner) -> io::Result<()> {
         self.root.tree.create_parents(path)?;
         match self.root.tree.path().join(path).symlink_metadata() {
@@ -270,7 +270,7 @@ impl Overlay {
         }
     }
 
-    /// Gives a new volume its contents, and adds each of their paths to `created`.
+    /// Fills a new volume from the image or its mount, and adds each new path to `created`.
     pub(super) fn fill(
         &self,
         disk: &Tree,

@@ -52,7 +52,7 @@ impl Snapshot {
         Snapshot { root: archive.map(|it| root_of(&it.host)), mounted, ..Snapshot::default() }
     }
 
-    /// Returns the tracer's path for an absolute path whose parent has no symbolic links.
+    /// Returns where the tracer finds the absolute host `path`. Its parent must have no symlinks.
     pub(super) fn locate(&self, path: &Path) -> PathBuf {
         let Some(root) = &self.root else { return path.to_owned() };
         root.iter().chain(path.iter().skip(1)).collect()

@@ -7,7 +7,7 @@ use std::{fs, io};
 /// The directory, relative to `/sys`, whose contents depend on the number of CPUs.
 pub(super) const SYSTEM: &str = "devices/system";
 
-/// The level, type and size of each cache of a CPU. All CPUs share the last.
+/// The level, type and size of each cache of a CPU. The last-level cache is shared by all CPUs.
 const CACHES: [(&str, &str, &str); 4] = [
     ("1", "Data", "32K"),
     ("1", "Instruction", "32K"),
@@ -22,7 +22,7 @@ pub(super) fn write_all(sys: &Path, cpus: CpuSet) -> io::Result<()> {
     let loopback = [("ifindex", "1"), ("mtu", "65536"), ("operstate", "unknown"), ("type", "772")];
     write_directory(&sys.join("class/net/lo"), &loopback)?;
     for interface in ["eth0", "lo"] {
-        // Each node mounts its own file over the address of `eth0`.
+        // The address is a placeholder. For `eth0`, each node mounts its own file over it.
         let link = [("addr_len", "6"), ("address", "00:00:00:00:00:00"), ("carrier", "1")];
         write_directory(&sys.join("class/net").join(interface), &link)?;
     }

@@ -42,7 +42,7 @@ pub(super) enum IdMapping {
     Full,
     /// Only the ids of the user who started the tracer are mapped, both to 0.
     Single { uid: u32, gid: u32 },
-    /// As with `Single`, and the user's subordinate ids are mapped from 1 on, for images.
+    /// Like `Single`, but the user's subordinate ids are also mapped, from 1 up. Images need them.
     Subordinate { uid: u32, gid: u32 },
 }
 
@@ -57,7 +57,7 @@ impl IdMapping {
         }
     }
 
-    /// Returns the mapping under which nodes have the ids of the user who has packed an archive.
+    /// Returns a mapping that gives nodes the ids of `user`, who packed the archive being replayed.
     pub(super) fn as_user(self, user: Option<(u32, u32)>) -> IdMapping {
         let (uid, gid) = user.unwrap_or_default();
         match self {
@@ -114,7 +114,7 @@ impl User {
         user.ok_or("the image has no such user or group").during(format_args!("become `{wanted}`"))
     }
 
-    /// Parses `user` or `user:group` as Docker does: a uid without an entry has the gid 0.
+    /// Parses `user` or `user:group` as Docker does: a uid that is not in `passwd` gets the gid 0.
     fn parse_for_image(ids: IdMapping, wanted: &str, passwd: &str, groups: &str) -> Option<User> {
         let (wanted, group) = wanted.split_once(':').unwrap_or((wanted, ""));
         let mut user = User::parse(ids, wanted, &format!("{passwd}\nroot:x:0:0"), groups)?;

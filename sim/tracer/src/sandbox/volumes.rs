@@ -85,7 +85,7 @@ impl Volume {
 pub(crate) struct BootChanges {
     /// The changes due to [`Boot::files`].
     pub(crate) files: Vec<PathBuf>,
-    /// The newly imported host files, or the files of the image in new volumes.
+    /// The newly imported host files or, in a container, the files copied into new volumes.
     pub(crate) imports: Vec<PathBuf>,
 }
 
@@ -105,7 +105,7 @@ pub(crate) struct Volumes {
     mounted: Vec<Rc<Layers>>,
     /// The overlay on [`Boot::working_dir`], unless the kernel has refused it.
     pub(super) working_dir: Option<Layers>,
-    /// The entries of [`Boot::files`] that the current container has outside the disk.
+    /// The entries of [`Boot::files`] that were written to the current container, not to the disk.
     container_files: Files,
     data_directories: Vec<PathBuf>,
     /// The entries of [`Boot::files`] that are on the disk, by their path there.
@@ -163,13 +163,13 @@ impl Volumes {
         Ok(copy)
     }
 
-    /// Returns the bytes in both volumes.
+    /// Returns the total number of bytes used on the disk and the memory volume.
     pub(crate) fn used(&self) -> Result<u64, Error> {
         Ok(self.disk.used()? + self.memory.used()?)
     }
 
-    /// Returns the path of the disk's tmpfs, which contains `srv`, `tmp` and `var`, or else the
-    /// volumes of an image at their paths.
+    /// Returns the path of the disk's tmpfs. Without an image, it contains `srv`, `tmp` and `var`.
+    /// With an image, it contains the container's volumes, each at its path in the container.
     pub(crate) fn disk(&self) -> &Path {
         self.disk.tree.path()
     }
@@ -194,7 +194,7 @@ impl Volumes {
         all.map(|layers| layers.device).collect()
     }
 
-    /// Returns the target of each mounted directory that has changed, and the path of its changes.
+    /// For each mount with changes, returns its target and the directory that holds the changes.
     pub(crate) fn mount_changes(&self) -> Vec<(&Path, PathBuf)> {
         let attached = self.overlay.iter().flat_map(|overlay| &overlay.attached);
         let changes = attached.map(|it| (&*it.target, it.layers.changes()));
@@ -314,7 +314,7 @@ impl Volumes {
         let overlaid = self.working_dir.as_ref().and(boot.working_dir.as_ref());
         if !self.imports.contains_key(&source) && !overlaid.is_some_and(|it| source.starts_with(it))
         {
-            // Read-only directories cannot be renamed, so their trees are not needed.
+            // A node cannot rename a read-only directory, so an archive can omit its unused files.
             extent = extent.min(Extent::Contents);
             if let Some((_, project)) =
                 host.project_mounts.iter().find(|it| source.starts_with(&it.0))
@@ -432,7 +432,7 @@ impl Volumes {
         volume: &Path,
         created: &mut Vec<PathBuf>,
     ) -> io::Result<()> {
-        // An earlier image may have had a volume above this one. Init would follow a link in it.
+        // An earlier image's volume may have left a symlink on this path, which init would follow.
         if resolve_below(self.disk(), volume)? != volume {
             return Err(io::Error::other("the disk has a symbolic link there"));
         }
@@ -467,7 +467,7 @@ impl Drop for Volumes {
         for volume in [self.disk(), self.memory()] {
             let _ = unmount(volume, UnmountFlags::DETACH);
         }
-        // A recursive removal could enter a mount that has remained.
+        // Do not remove recursively: that could descend into a file system that is still mounted.
         for (name, _) in sorted_entries(&self.directory) {
             let path = self.directory.join(name);
             let _ = std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir(&path));
@@ -476,7 +476,7 @@ impl Drop for Volumes {
     }
 }
 
-/// Returns the entries of [`Boot::files`], at the paths that `locate` gives for their names.
+/// Returns the entries of [`Boot::files`], keyed by path. `locate` resolves each name to its path.
 fn list_files(boot: &Boot, locate: &dyn Fn(&str) -> io::Result<PathBuf>) -> Result<Files, Error> {
     let mut files = Files::new();
     for (name, contents) in &boot.files {
@@ -520,7 +520,7 @@ fn create_disk_layout(disk: &Tree, host: &Host, boot: &Boot, owner: Owner) -> io
     disk.create_directory(Path::new("srv"), 0o755, owner)?;
     disk.create_directory(Path::new("tmp"), 0o1777, Owner::default())?;
     disk.create_directory(Path::new("var"), 0o755, Owner::default())?;
-    // Only servers need the directories of `/var`, which take longer to create than a test runs.
+    // Only servers need the `/var` skeleton. For a test, creating it takes longer than the run.
     if boot.working_dir.is_none() {
         host.var.create_in(disk)?;
     }

@@ -25,7 +25,7 @@ const STATUS_FIELDS: [&str; 14] = [
 /// The fields of `/proc/PID/stat` with the nice value, the exit signal and the scheduling policy.
 const NICE: usize = 19;
 const STAT_FIELDS: [usize; 3] = [NICE, 38, 41];
-/// The options of `prctl` that return a setting of a process, each with the option that sets it.
+/// The `prctl` options for per-process settings, as pairs of getter and setter.
 const SETTINGS: [(i32, i32); 4] = [
     (libc::PR_GET_DUMPABLE, libc::PR_SET_DUMPABLE),
     (libc::PR_GET_KEEPCAPS, libc::PR_SET_KEEPCAPS),
@@ -45,7 +45,7 @@ pub(crate) fn knows_prctl(option: i32) -> bool {
         || matches!(option, PR_SET_CHILD_SUBREAPER..=PR_GET_TID_ADDRESS)
 }
 
-/// Returns the fields of `/proc/PID/stat`, each at its number in proc(5).
+/// Returns the fields of `/proc/PID/stat`, indexed by their field numbers in proc(5).
 pub(super) fn read_stat(host_tid: i32) -> Copied<[i64; 53]> {
     let (text, mut stat) = (read_proc(host_tid, &format!("task/{host_tid}/stat"))?, [0; _]);
     let fields = text.rsplit(')').next().unwrap_or_default().split_whitespace();
@@ -58,7 +58,7 @@ pub(super) fn node_id(status: &str, name: &str) -> Copied<i32> {
     Ok(field(status, name)?.rsplit('\t').next().unwrap_or_default().parse()?)
 }
 
-/// Copies a setting that `prctl` returns through a pointer, and that is 0 at first.
+/// Copies a `prctl` setting whose getter writes through a pointer. Its default must be 0.
 fn copy_integer(from: &Remote, to: &Remote, get: i32, set: i32) -> Copied<()> {
     from.call(SYS_prctl, &[get as u64, from.buffer()])?;
     let value = from.words()?[0] as u32;

@@ -18,7 +18,7 @@ const KCMP_EPOLL_TFD: u64 = 7;
 const MEMORY_DEVICES: u32 = 1;
 const ALL_EVENTS: u32 = (libc::POLLIN | libc::POLLOUT | libc::POLLPRI | libc::POLLRDHUP) as u32;
 
-/// A process of the copy, which creates sockets in the copy's network namespace.
+/// A process in the copied node. It is used to create sockets in that node's network namespace.
 pub(super) struct Creator<'r> {
     remote: &'r Remote,
     pidfd: OwnedFd,
@@ -37,7 +37,7 @@ impl Creator<'_> {
         Ok(taken)
     }
 
-    /// Copies a Unix socket without a name or with an abstract one, as clients of journald have.
+    /// Copies an unconnected Unix socket that is unnamed or abstract, such as a journald client's.
     fn unconnected_socket(&self, original: &OwnedFd) -> Copied<OwnedFd> {
         let name = net::SocketAddrUnix::try_from(net::getsockname(original)?)?;
         let is_server = name.path().is_some() || sockopt::socket_acceptconn(original)?;
@@ -60,21 +60,21 @@ impl Creator<'_> {
 
 pub(crate) struct Files {
     pub(crate) keys: Keys,
-    /// The root directory of the copy, if that has booted.
+    /// The root directory of the copied node, or `None` if that node has not booted.
     pub(crate) root: Option<OwnedFd>,
     /// Each original description with its copy.
     copies: Vec<(OpenFile, OwnedFd)>,
-    /// The ends of the new pipes, by the key of the original.
+    /// The read and write ends of each new pipe, by the key of the original pipe.
     pipes: Vec<(FileKey, [OwnedFd; 2])>,
     /// The sockets that stand in for emulated files.
     handles: Vec<FileKey>,
     /// The real sockets whose peer is open, sorted. The ends of a pair have consecutive inodes.
     paired: Vec<FileKey>,
-    /// The unused ends of new socket pairs, by the key of the original at the other end.
+    /// The unclaimed end of each new socket pair, keyed by the original of the pair's other end.
     peers: Vec<(FileKey, OwnedFd)>,
 }
 
-/// Compares a descriptor of the tracer with another, or with an entry of an epoll instance.
+/// Calls `kcmp` on one of the tracer's descriptors. `other` is a descriptor or an epoll slot.
 #[expect(unsafe_code, reason = "the kernel only reads through `other`")]
 fn is_same(kind: u64, fd: &OwnedFd, other: u64) -> Copied<bool> {
     let (pid, fd) = (u64::from(std::process::id()), fd.as_raw_fd() as u64);
@@ -109,7 +109,7 @@ impl Files {
         Ok(Files { keys, root: None, copies, pipes, handles, paired, peers })
     }
 
-    /// Returns a new descriptor for the copy of a description that the tracer holds.
+    /// Returns a new descriptor for the copy of `original`. Each description is copied only once.
     pub(crate) fn copy(&mut self, original: &OwnedFd) -> Copied<OwnedFd> {
         self.copy_with(original, None)
     }
@@ -174,7 +174,7 @@ impl Files {
         }
         let (_, ends) = &self.pipes[index.unwrap_or(self.pipes.len() - 1)];
         let end = ends[usize::from(flags.contains(OFlags::WRONLY))].try_clone()?;
-        // Only a description from `open`, as of `/dev/stdout`, has this flag.
+        // `O_LARGEFILE` means that the pipe was opened by path, e.g. `/dev/stdout`. Reopen it too.
         if flags.contains(OFlags::LARGEFILE) {
             return Ok(OpenFile::new(end)?.reopen(flags)?);
         }
@@ -202,7 +202,7 @@ impl Files {
         Ok(copy)
     }
 
-    /// Returns the other end of the copy of a socket.
+    /// Takes the peer end of the socket pair that was created to copy the socket `original`.
     pub(crate) fn take_peer(&mut self, original: FileKey) -> Option<OwnedFd> {
         let index = self.peers.iter().position(|it| it.0 == original)?;
         Some(self.peers.swap_remove(index).1)
@@ -233,7 +233,7 @@ impl Files {
             let is_watched =
                 |fd| is_same(KCMP_EPOLL_TFD, fd, slot.as_ptr() as u64).unwrap_or(false);
             let watched = self.copies.iter().find(|it| is_watched(&it.0.fd));
-            // The descriptor's number is a part of the entry's key.
+            // Epoll identifies an entry by file and descriptor number, so preserve the number.
             let watched =
                 fcntl_dupfd_cloexec(&watched.ok_or("a closed file is watched")?.1, number)?;
             let events = EventFlags::from_bits_retain(u32::from_str_radix(events, 16)?);
@@ -244,7 +244,7 @@ impl Files {
                 events,
             )?;
         }
-        // The original has already reported the edges that adding the files has triggered.
+        // Discard the events that adding the files triggered. The original already reported them.
         take_events(&copy, numbers.len() + 1);
         Ok(copy)
     }
