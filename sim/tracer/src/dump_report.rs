@@ -24,7 +24,7 @@ pub struct CoreSettings {
 pub struct DumpRequest {
     /// The index and the clock readings of each node.
     pub nodes: Vec<(u32, Clock)>,
-    /// Whether to write nothing but the core of each node's latest failed process.
+    /// Whether to write only the core of each node's most recently failed process.
     pub only_exits: bool,
 }
 
@@ -32,13 +32,13 @@ pub struct DumpRequest {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NodeDump {
-    /// The latest processes that have failed, and then the live ones.
+    /// The most recently failed processes, followed by the live ones.
     pub processes: Vec<ProcessDump>,
     /// The copy of the node's writable directories.
     pub files: Option<PathBuf>,
     /// The node's disk after a power loss in which no unsynced change survives.
     pub durable_files: Option<PathBuf>,
-    /// What has not been written and why, for people.
+    /// Human-readable notes on what was omitted from the dump, and why.
     pub omissions: Vec<String>,
 }
 
@@ -50,7 +50,7 @@ pub struct ProcessDump {
     pub pid: i32,
     /// The command line, joined with spaces.
     pub arguments: String,
-    /// If the process was dumped as it ended: how, and after how many nanoseconds of the run.
+    /// The exit status and the run's time in nanoseconds, if the process was dumped as it ended.
     pub exit: Option<(ExitStatus, u64)>,
     /// The language runtime in the process.
     pub runtime: Runtime,
@@ -64,7 +64,7 @@ pub struct ProcessDump {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Runtime {
-    /// None, as in C and Rust, or an unknown one.
+    /// No runtime, as in C and Rust, or an unknown runtime.
     #[default]
     Native,
     /// Go's runtime.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum SyscallFault {
-    /// The current processes of a command, and their forks, have no free descriptor.
+    /// Creating a descriptor fails with `EMFILE` in a command's current processes and their forks.
     Exhaust(JobId),
     /// One thread of a command stops before a syscall.
     Stall {
@@ -15,7 +15,7 @@ pub enum SyscallFault {
         job: JobId,
         /// The syscalls at which the thread can stall.
         class: SyscallClass,
-        /// The number of matching syscalls that pass first.
+        /// The number of matching syscalls to skip before the stall.
         skip: u32,
     },
     /// Reads and writes of files on the node's disk fail with `EIO`.
@@ -69,9 +69,9 @@ impl Damage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum DamageAction {
-    /// This many different bits flip.
+    /// This number of distinct bits is flipped.
     Flip(u32),
-    /// The file ends at the position.
+    /// The file is truncated at the position of the damage.
     Truncate,
     /// The block that contains the position becomes zeros.
     Zero,

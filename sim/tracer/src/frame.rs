@@ -4,15 +4,15 @@
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display};
 
-/// One function call on a stack. A call that was inlined has the file and offset of the next frame.
+/// One function call on a stack. An inlined call has the same `file` and `offset` as its caller.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Frame {
-    /// The path of the executable or library on the node. It is empty for generated code,
-    /// and for an address without code, which `function` then describes.
+    /// The path of the executable or library on the node. It is empty for generated code. It is
+    /// also empty for an address without code, and `function` then describes that address.
     pub file: String,
-    /// The offset in `file` of the next instruction that the frame executes, which is a return
-    /// address in all but the innermost frame. For generated code, this is the address.
+    /// The offset in `file` of the frame's next instruction: a return address, except in the
+    /// innermost frame. Generated code has no file, so its offset is the memory address.
     pub offset: u64,
     /// The demangled name of the function.
     pub function: Option<String>,

@@ -1,5 +1,5 @@
-//! The messages that say where threads are switched between syscalls, and which preemptions and
-//! stalls a run has.
+//! The IPC types for thread interleaving: the points between syscalls at which threads can be
+//! switched, and the preemptions and stalls of a run.
 
 use crate::frame::Frame;
 use crate::ipc::JobId;
@@ -24,7 +24,7 @@ pub enum CodePoint {
     },
 }
 
-/// A text that is not a [`CodePoint`].
+/// The error for a string that cannot be parsed as a [`CodePoint`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a function's name, or `FILE+0xOFFSET@CHECKSUM` as a hang prints it, found `{0}`")]
 #[non_exhaustive]
@@ -69,7 +69,7 @@ impl Display for CodePoint {
 pub struct RareSites {
     /// The command whose threads stall.
     pub job: JobId,
-    /// A site is rare if it was not reached for this many nanoseconds. With `None`, no site is.
+    /// A site is rare if it was not reached for this many nanoseconds. `None` means no rare sites.
     pub interval: Option<u64>,
     /// The longest stall, in nanoseconds.
     pub max_stall: u64,
@@ -90,11 +90,11 @@ impl RareSites {
     }
 }
 
-/// Makes a node report its preemptions and stalls, and can replace the random ones with a list.
+/// Makes a node report its preemptions and stalls. A fixed list can replace the random ones.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct DelayScript {
-    /// The only delays to inject until the next boot, or `None` for the random ones.
+    /// The only delays to inject until the next boot. With `None`, delays are random.
     pub only: Option<Vec<ThreadDelay>>,
     /// Whether delays in `only` match by `thread` and `nth_in_thread`, not by `nth_in_node`.
     pub counts_per_thread: bool,
@@ -110,9 +110,9 @@ pub struct ThreadDelay {
     pub place: String,
     /// The thread's id on its node.
     pub thread: i32,
-    /// The number of visits to `place` by all threads since the boot, including this one.
+    /// How often all threads have reached `place` since the boot, including this visit.
     pub nth_in_node: u64,
-    /// The number of visits to `place` by this thread since the boot, including this one.
+    /// How often this thread has reached `place` since the boot, including this visit.
     pub nth_in_thread: u64,
     /// The length of a random stall, in nanoseconds.
     pub stall: Option<u64>,

@@ -32,14 +32,14 @@ pub struct Settings {
     /// Whether addresses can change or lookups can fail. If so, a node's `/etc/hosts` lists only
     /// the node itself, and the other names come from its name server.
     pub has_name_faults: bool,
-    /// Whether the seed orders the addresses in each answer of the name server.
+    /// Whether the name server shuffles the addresses in each answer, based on the seed.
     #[doc(hidden)]
     pub shuffles_addresses: bool,
     /// The directory that receives each node's `/srv` when the tracer exits.
     pub keep: Option<PathBuf>,
     /// The file that receives the syscall log.
     pub syscall_log: Option<PathBuf>,
-    /// Where dumps and cores go. Without this, the tracer takes none.
+    /// Where dumps and cores are written. With `None`, the tracer writes neither.
     pub cores: Option<CoreSettings>,
     /// The parameters of TCP.
     pub tcp: TcpSettings,
@@ -47,13 +47,13 @@ pub struct Settings {
     pub disk: DiskSettings,
     /// Whether the seed decides which runnable thread runs next.
     pub shuffle_threads: bool,
-    /// Whether the simulator may send [`SyscallFault::Exhaust`], which needs more syscalls trapped.
+    /// Whether the simulator may send [`SyscallFault::Exhaust`]. If so, more syscalls are trapped.
     pub can_exhaust: bool,
     /// Whether to read the coverage counters of programs, until [`Request::ends_coverage`].
     pub measures_coverage: bool,
-    /// Whether a node may have a [`Container`], for which the tracer needs subordinate ids.
+    /// Whether a node may have a [`Container`]. If so, the tracer needs subordinate uids and gids.
     pub has_images: bool,
-    /// Whether nodes share a [`Mount`], so that a node depends on more than its own requests.
+    /// Whether nodes share a [`Mount`]. If so, a request to one node can affect another node.
     #[doc(hidden)]
     pub has_shared_mounts: bool,
     #[doc(hidden)]
@@ -184,8 +184,8 @@ pub struct Request {
     pub stops_before_changes: bool,
     /// If set, threads stall at rare sites during this request.
     pub rare_sites: Option<RareSites>,
-    /// If set, the node is left as it is, and the response has only [`Response::crash_states`],
-    /// with at most this many power losses.
+    /// If set, the request only lists up to this many outcomes of a power loss, in
+    /// [`Response::crash_states`]. The node does not change.
     pub survey: Option<u32>,
     /// If set, the other fields are ignored, and the response has only [`Response::dumps`].
     pub dump: Option<DumpRequest>,
@@ -201,7 +201,7 @@ pub struct Request {
     pub(crate) snapshot: Option<SnapshotRequest>,
 }
 
-/// An operation on the copies of nodes that a tracer keeps. The client chooses their ids.
+/// An operation on the tracer's snapshots of nodes. The simulator chooses the snapshot ids.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) enum SnapshotRequest {
     /// Copies the node, unless the copy would take more than `limit` bytes.
@@ -209,7 +209,7 @@ pub(crate) enum SnapshotRequest {
         id: usize,
         limit: u64,
     },
-    /// Removes the node, and puts a copy of a snapshot in its place if one is given.
+    /// Removes the node. If a snapshot id is given, a copy of that snapshot replaces the node.
     Restore(Option<usize>),
     Discard(usize),
     /// Removes all nodes, so that another run can begin.
@@ -241,7 +241,7 @@ pub enum Input {
         /// The seed for choosing the changes that survive.
         seed: u64,
     },
-    /// Cuts the node's power, with the outcome that choices from [`CrashStates`] select.
+    /// Cuts the node's power. The choices, taken from [`CrashStates`], select what survives.
     PowerLossAs(Vec<u64>),
     /// Cuts the node's power, and replaces its disk with a new one or a backup.
     Wipe {
@@ -268,7 +268,7 @@ pub enum Input {
     Client(ClientId, ClientAction),
     /// Resets or drops open TCP connections.
     BreakConnections(ConnectionFault),
-    /// Replaces the node's names and active network faults, until its next boot.
+    /// Replaces the node's DNS records and active network faults, until its next boot.
     NetworkRules(NetworkRules),
     /// Makes everything on the node's disk durable at once.
     #[doc(hidden)]
@@ -306,22 +306,22 @@ pub struct Boot {
     pub limits: Limits,
     /// How often the node's threads are preempted or stalled.
     pub preemption: Preemption,
-    /// The places at which a thread yields as if it had polled in vain.
+    /// The code points at which a spinning thread yields, as it does after an unsuccessful poll.
     pub yield_at: Vec<CodePoint>,
     /// The places at which `preemption` applies, besides syscalls.
     pub preempt_at: Vec<CodePoint>,
-    /// The table in which the user can set `limits.yield_at`, if any, for the diagnosis of a hang.
+    /// The scenario's TOML table in which a hang report tells the user to set `limits.yield_at`.
     pub settings_table: Option<String>,
     /// If set, the node reports its delays in [`Response::delays`].
     pub delay_script: Option<DelayScript>,
-    /// The host directory in which commands start. Their changes to it are in memory.
+    /// The host directory in which commands start. Changes to it stay in memory.
     #[doc(hidden)]
     pub working_dir: Option<String>,
-    /// The nanoseconds that a packet takes from the node to itself.
+    /// The latency of a packet from the node to itself, in nanoseconds.
     #[doc(hidden)]
     pub loopback_latency: u64,
-    /// The node's image, if it does not run the host's programs. All boots of a node have one, or
-    /// none has.
+    /// The node's container image, or `None` if it runs the host's programs. This must be `Some` in
+    /// all boots of a node or in none.
     pub container: Option<Container>,
 }
 
@@ -336,7 +336,7 @@ pub struct Container {
     pub image: PathBuf,
     /// The absolute path of the directory in which commands start.
     pub working_dir: String,
-    /// The directories that are on the node's disk. A new disk gets the image's files in them.
+    /// The directories stored on the node's disk. On a new disk, they start with the image's files.
     pub volumes: Vec<String>,
     /// The directories whose contents come only from [`Boot::files`], and not from the image.
     pub hidden: Vec<String>,
@@ -344,9 +344,9 @@ pub struct Container {
     pub tmpfs: Vec<String>,
     /// The paths that are mounted read-only. This does not extend to the mounts below them.
     pub read_only: Vec<String>,
-    /// The paths that get a mount of their own if they are below one of `read_only`.
+    /// The paths that stay writable below a `read_only` path, by getting a mount of their own.
     pub writable: Vec<String>,
-    /// Whether the next boot may have `is_restarted`.
+    /// Whether the next boot may set `is_restarted`, so that changes to the image must be kept.
     #[doc(hidden)]
     pub may_restart: bool,
     /// Whether this boot keeps the previous boot's changes to the image.
@@ -357,22 +357,22 @@ pub struct Container {
     pub mounts: Vec<Mount>,
 }
 
-/// A file or directory from the cache that is mounted in a container. Its changes are in memory.
+/// A cached file or directory that is mounted in a container. Changes to it stay in memory.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Mount {
     /// The absolute path in the container.
     pub target: String,
-    /// The cache directory of the image or the host copy that has the initial contents.
+    /// The cache directory of the image or host copy that provides the initial contents.
     pub origin: PathBuf,
     /// The path of the contents in `origin`.
     pub path: String,
     /// The uid and gid of the directory that is created if `origin` lacks `path`.
     pub owner: (u32, u32),
-    /// All mounts with the same name have the same files, on any node.
+    /// If set, all mounts with this name share their files, even across nodes.
     pub shared_name: Option<String>,
-    /// Whether the contents are copied to a volume on the node's disk instead.
+    /// Whether the contents are copied to a volume on the node's disk, and not kept in memory.
     pub is_on_disk: bool,
 }
 
@@ -456,7 +456,7 @@ pub enum ClientEvent {
     Data(#[serde(with = "serde_bytes")] Vec<u8>),
     /// The connection was refused, closed or reset. Its [`ClientId`] is no longer valid.
     Closed,
-    /// A fault discards the connection's segments. A real client notices that by its timeout.
+    /// A fault discards the connection's segments. A real client would only see a timeout.
     Dropped,
 }
 
@@ -470,11 +470,11 @@ pub enum Stream {
     Stderr,
     /// The JSON Lines file to which a program that uses an Antithesis SDK writes its assertions.
     Sdk,
-    /// The records of an Antithesis SDK in a file or a pipe that the program has chosen itself.
-    /// The tracer recognises these lines by their beginning, so they may be something else.
+    /// Antithesis SDK records that the program wrote to a file or pipe of its own choice. The
+    /// tracer recognises them only by how the line begins, so false positives are possible.
     DetectedSdk,
-    /// Lines that look like records, in a file that nothing identifies as an SDK's output. They may
-    /// be a template or a test fixture.
+    /// Lines that look like SDK records, in a file that is not known to be an SDK's output. They
+    /// may be a template or a test fixture.
     StraySdk,
     /// Text that did not reach the command's output, because it went to a redirected standard
     /// error or to the log file of a sanitizer.
@@ -533,10 +533,10 @@ pub fn signal_name(signal: i32) -> String {
 pub enum ProcessEvent {
     /// The process bound a socket to a port other than 0.
     Bound(BoundPort),
-    /// The process exited. This event is omitted if the failure of a first process ends its
-    /// command.
+    /// The process exited. If a command's first process fails, this event is omitted, and the exit
+    /// is reported as the end of the command.
     Exited(ProcessExit),
-    /// The process was created or executed a program during this request, and is still alive.
+    /// During this request, the process was created or called `execve`. It is still alive.
     Started(ProcessStart),
     /// An exception ended the main thread of a Python program.
     Uncaught(UncaughtException),
@@ -565,11 +565,11 @@ pub struct UncaughtException {
     pub pid: i32,
     /// The exception's type and message.
     pub line: String,
-    /// False if the program may have handled the exception, and printed it itself.
+    /// False if the program may have caught the exception and printed it deliberately.
     pub is_certain: bool,
 }
 
-/// The address to which a socket has been bound. A socket on `::` with `IPV6_V6ONLY` has none.
+/// The address of a bound socket. Sockets on `::` with `IPV6_V6ONLY` are not reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BoundPort {
@@ -589,12 +589,12 @@ pub struct ProcessExit {
     pub name: String,
     /// The process's id on its node.
     pub pid: i32,
-    /// A hash of the process's arguments, which is the same if its command is run again.
+    /// A hash of the process's arguments. It stays the same when the command is run again.
     pub command: u64,
     /// A hash of the path of the executable, and of the name under which it was started.
     #[doc(hidden)]
     pub executable: u64,
-    /// Whether the process had a [`ProcessEvent::Started`] for its last executable.
+    /// Whether [`ProcessEvent::Started`] was reported for the process's last executable.
     #[doc(hidden)]
     pub was_started: bool,
     /// How long the process lived, in nanoseconds.
@@ -603,22 +603,22 @@ pub struct ProcessExit {
     pub parent: Option<String>,
     /// The names of all living ancestors, except init.
     pub ancestors: Vec<String>,
-    /// Whether a child lives on that the process created after its last `execve`, as a daemon does.
+    /// Whether the process leaves a live child created after its last `execve`, as a daemon does.
     pub has_own_child: bool,
-    /// Whether the process's program began with SIGINT and SIGQUIT ignored, unlike its parent. A
-    /// shell's `&` does that.
+    /// Whether the process started its program with SIGINT and SIGQUIT ignored, although its parent
+    /// did not ignore them. A shell starts background commands (`&`) this way.
     pub is_background: bool,
     /// The distinct names of the command's other processes.
     pub remaining: Vec<String>,
     /// How the process ended.
     pub status: ExitStatus,
-    /// Whether the process was a main process: the command's first process, or an orphan that a
-    /// main process left behind when it exited with 0, as a daemon is.
+    /// Whether the process was a main process. A command's first process is one. When a main
+    /// process exits with 0, its orphans (such as a daemon) become main processes.
     pub is_main: bool,
     /// Whether the command has another main process, apart from the children of this one.
     pub has_other_main: bool,
-    /// The ports that the process owned, even if it had closed them. A process owns the ports that
-    /// it has bound. If it exits with 0, those that are still open pass to its children instead.
+    /// The ports that the process owned, including closed ones. A process owns the ports that it
+    /// has bound. If it exits with 0, its open ports pass to its children and are not listed here.
     pub ports: Vec<u16>,
     /// The open ports that the command's other processes own.
     pub remaining_ports: Vec<u16>,
@@ -646,18 +646,18 @@ pub enum Warning {
     /// The program uses a feature that can make runs differ. The string names the feature with a
     /// noun phrase.
     NotRepeatable(String),
-    /// Files with shared writable mappings were too large to be compared at every syscall, so a
-    /// power loss could keep only some of the versions that their pages had.
+    /// Files with shared writable mappings were too large to scan for changes at every syscall. The
+    /// power loss therefore chose among only some of the versions of their pages.
     SampledStores,
-    /// A program synced a file in this directory of its image, which the next boot resets.
+    /// A program synced a file in this directory of its image, but the next boot discards the data.
     SyncOutsideVolume(String),
-    /// A loop with a yield point was too long to be searched for spin locks, so its thread may hold
-    /// one whenever it yields.
+    /// A loop with a yield point was too long to search for spin locks. The thread may therefore be
+    /// holding a spin lock whenever it yields.
     LongLoop,
-    /// A program synced a file in this directory, which outlasts a boot but is not on the disk.
+    /// A program synced a file in this directory, which survives a reboot but is not on the disk.
     #[doc(hidden)]
     SyncOutsideDisk(String),
-    /// A program read a host's certificate, which the simulator compares with its date.
+    /// A program read an X.509 certificate. The simulator checks whether it is valid yet.
     #[doc(hidden)]
     Certificate {
         path: String,
@@ -675,7 +675,7 @@ pub struct Response {
     pub packets: Vec<Vec<Packet>>,
     /// Events on the connections of the simulator's clients.
     pub clients: Vec<(ClientId, ClientEvent)>,
-    /// The clients whose connections a program has taken from its accept queue.
+    /// The clients whose connections a program has accepted.
     pub accepted: Vec<ClientId>,
     /// The events of outgoing connections, each with a number that identifies its socket.
     #[doc(hidden)]
@@ -690,7 +690,7 @@ pub struct Response {
     /// The disk syncs that have begun. The simulator must answer each with an [`Input::SyncDone`],
     /// unless it kills the node first.
     pub syncs: Vec<SyncId>,
-    /// Whether a sync has begun while an append across a block boundary is unsynced.
+    /// Whether a sync began while an append that crosses a block boundary was unsynced.
     pub syncs_across_blocks: bool,
     /// The effects of network faults.
     pub network: Vec<NetworkEvent>,
@@ -702,12 +702,11 @@ pub struct Response {
     /// normally ends when that process exits. After exit code 0 or [`Input::Terminate`], the
     /// command ends only when its last process exits.
     pub exits: Vec<(JobId, ExitStatus)>,
-    /// The ports that the commands' processes have bound, and the exits of these processes, in
-    /// order.
+    /// The events of the commands' processes, such as starts, bound ports and exits, in order.
     pub processes: Vec<(JobId, ProcessEvent)>,
     /// The unsynced changes that a power loss lost or tore, such as `write to /srv/wal`.
     pub lost: Vec<String>,
-    /// What faults have done to the node's files and syscalls, for people.
+    /// Human-readable notes on what faults have done to the node's files and syscalls.
     pub fault_notes: Vec<String>,
     /// After [`Input::Damage`] or [`Input::EndFault`]: whether that fault has changed anything.
     pub has_fault_had_effect: bool,
@@ -715,16 +714,16 @@ pub struct Response {
     pub effective_faults: Vec<u32>,
     /// The details of `lost`, and the unsynced writes that survived.
     pub losses: Losses,
-    /// Whether the node has written to its disk. It is false if the disk cannot lose power.
+    /// Whether the node has written to its disk. Always false if the disk cannot lose power.
     pub has_written: bool,
-    /// The syscall before which the request ended, such as `write on /srv/wal`. The next request
-    /// performs it.
+    /// The pending syscall, such as `write on /srv/wal`, if the request stopped before a file
+    /// change. The next request performs that syscall.
     pub next_change: Option<String>,
-    /// The name of the syscall at which a thread has last stalled for [`Request::rare_sites`].
+    /// The name of the syscall at which [`Request::rare_sites`] last stalled a thread.
     pub rare_site: Option<String>,
     /// The answer to [`Request::survey`].
     pub crash_states: CrashStates,
-    /// The points of the node's boot that have matched loaded code for the first time.
+    /// The yield and preemption points that were found in loaded code for the first time.
     pub found_points: Vec<CodePoint>,
     /// The points of [`Boot::preempt_at`] that a thread has reached for the first time.
     pub reached_points: Vec<CodePoint>,
@@ -737,10 +736,10 @@ pub struct Response {
     pub stacks: Vec<Stack>,
     /// The answer to [`Request::ends_coverage`].
     pub coverage: CoverageReport,
-    /// The files that the node has used, or the regular files whose contents have been packed.
+    /// The files that the node has used. For a `pack` request, the files packed with contents.
     #[doc(hidden)]
     pub used_files: Vec<UsedFile>,
-    /// The nanoseconds by which random stalls have delayed the last exit during the request.
+    /// How long random stalls delayed the last process exit in this request, in nanoseconds.
     #[doc(hidden)]
     pub exit_delay: u64,
     /// The last process that has crashed during the request.
@@ -748,10 +747,10 @@ pub struct Response {
     /// Warnings that this node has not reported before.
     pub warnings: Vec<Warning>,
     /// Whether a program has ever started an Antithesis SDK whose output the tracer has not
-    /// received. A later response can withdraw this, since an SDK takes a moment to begin.
+    /// received. This can become false again, because an SDK's first output takes a moment.
     pub has_unread_sdk: bool,
-    /// The bytes that a new copy of a node takes, or `None` if the node could not be copied. After
-    /// [`SnapshotRequest::EndRun`], those of the tracer itself.
+    /// The size in bytes of a new copy of a node, or `None` if the node could not be copied. After
+    /// [`SnapshotRequest::EndRun`], the resident memory of the tracer itself.
     pub(crate) memory: Option<u64>,
 }
 
@@ -772,7 +771,7 @@ pub(crate) fn send(to: &mut impl Write, value: &impl Serialize) -> io::Result<()
     to.write_all(&encode(value)?)
 }
 
-/// Reads the bytes of a value that [`send`] wrote, without their length.
+/// Reads one value that [`send`] wrote, and returns its bytes without the length prefix.
 pub(crate) fn receive_bytes(from: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     from.read_exact(&mut length)?;

@@ -62,7 +62,7 @@ fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     copy_contents(&source, &mut target)
 }
 
-/// Copies the data of a file to an empty one, and skips its holes.
+/// Copies the data of `source` to the empty file `target`, and preserves holes.
 pub(crate) fn copy_contents(source: &File, target: &mut File) -> io::Result<()> {
     let (length, mut end) = (source.metadata()?.len(), 0);
     while end < length {

@@ -65,8 +65,8 @@ pub enum Survival {
     /// In each file, the first unsynced write that the file system can tear is torn, and all later
     /// writes are lost.
     Tear,
-    /// Each page and each file's size is written back independently. On ext4, appended data still
-    /// survives as a prefix, which zeros can follow.
+    /// Each page and each file's size is written back independently. On ext4, only a prefix of
+    /// appended data can survive, possibly followed by zeros.
     Reorder,
     /// Any outcome of the other variants. In addition, each sector of a page that is overwritten
     /// can survive independently.
@@ -98,9 +98,9 @@ pub(crate) struct Disk {
     journal: BTreeMap<Sequence, Change>,
     /// An index of `journal`: the sequence numbers of the changes that involve each inode.
     involving: BTreeSet<(InodeId, Sequence)>,
-    /// On ext4, the changes with lower sequence numbers have been committed unless a transaction
-    /// ended early. Only [`Survival::Reorder`] and [`Survival::Any`] can lose those that are still
-    /// in `journal`.
+    /// On ext4, changes below this sequence number are expected, but not guaranteed, to be durable:
+    /// a transaction may have ended early. Only [`Survival::Reorder`] and [`Survival::Any`] can
+    /// lose such a change, and only while it is still in `journal`.
     expected: Sequence,
     cached: BTreeMap<InodeId, CachedFile>,
     /// The open files from `O_TMPFILE` that have no name yet.
@@ -112,7 +112,7 @@ pub(crate) struct Disk {
     /// disabled.
     history: Option<Vec<(u64, Commit)>>,
     has_written: bool,
-    /// Whether a program has changed a file through a mapping.
+    /// Whether a program has changed a file through a memory mapping.
     has_stored: bool,
     /// The latest append that crossed a block boundary, with the page in which it ended.
     last_crossing: Option<(InodeId, u64, Sequence)>,
@@ -182,7 +182,7 @@ impl Disk {
         self.apply(Commit::Create(id, Box::new(inode)));
     }
 
-    /// Keeps a new inode without a name, as from `O_TMPFILE`, until it is linked or closed.
+    /// Keeps a new unnamed inode (`O_TMPFILE`) alive until it is linked or closed.
     pub(crate) fn keep_unnamed(&mut self, id: InodeId) {
         self.unnamed.insert(id);
     }

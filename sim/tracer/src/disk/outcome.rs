@@ -9,14 +9,14 @@ use super::change::{Change, Commit, Metadata, Write};
 use super::page_set::ALL_PAGES;
 use super::{Disk, FilesystemModel, InodeId, PAGE_SIZE, Sequence};
 
-/// Selects one of the given number of alternatives, by index.
+/// A callback that takes the number of alternatives and returns the index of the chosen one.
 pub(super) type Choose<'a> = &'a mut dyn FnMut(usize) -> usize;
 
 /// The ways in which the unsynced writes of one file can survive.
 pub(super) struct FileChoices {
     /// The possible sizes, in ascending order.
     pub(super) sizes: Vec<u64>,
-    /// Any prefix of each group can survive, independently of the size and the other groups.
+    /// Groups of writes. Any prefix of a group can survive, whatever the size and the other groups.
     pub(super) groups: Vec<Vec<Write>>,
     /// The writes from this page on form one group. Each earlier page has a group of its own.
     pub(super) first_ordered_page: u64,
@@ -41,7 +41,7 @@ impl FileChoices {
 }
 
 impl Disk {
-    /// Returns the uncommitted changes whose survival is a choice.
+    /// Returns the uncommitted changes that a power loss can either keep or lose.
     pub(super) fn optional_changes(&self) -> impl Iterator<Item = &Change> {
         self.journal.values().filter(|change| !change.is_repeated_writeback())
     }
@@ -53,8 +53,8 @@ impl Disk {
             return self.commit_with_dependencies(sequences, None);
         }
         let Some(&last) = sequences[..choose(sequences.len() + 1)].last() else { return };
-        // Assume the earliest possible commit, right after its last change. Any writeback that
-        // ended later was then still in progress.
+        // Assume that the journal committed as early as possible, right after the last surviving
+        // change. A writeback that ended after that time was still in progress.
         let committed_at = self.journal[&last].at;
         self.reschedule_writeback(|ends_at| if ends_at > committed_at { u64::MAX } else { 0 });
         self.commit_journal(last.successor());
@@ -69,8 +69,8 @@ impl Disk {
         }
     }
 
-    /// Returns the sequence number from which a file's size cannot grow, because the new size
-    /// would be journaled after a lost change.
+    /// Returns the sequence number from which writes can no longer grow the file. Their new size
+    /// would be journaled after a lost change, and so be lost too.
     pub(super) fn growth_limit(&self, id: InodeId) -> Sequence {
         let lost = match self.model {
             FilesystemModel::Ext4 => self.optional_changes().next(),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 impl Disk {
-    /// Completes a sync of one inode, which covers its data and attributes, or its entries.
+    /// Completes a sync of one inode: a file's data and attributes, or a directory's entries.
     pub(super) fn sync_posix(
         &mut self,
         id: InodeId,

@@ -16,8 +16,8 @@ impl Disk {
         self.lose_power_with(survival, &mut |count| random.below(count as u64) as usize)
     }
 
-    /// Simulates the power loss that `choices` select. After shrinking they may not fit the disk,
-    /// so a choice that is too large is clamped, and a missing one is 0, which keeps the least.
+    /// Simulates the power loss that `choices` select. Shrinking can leave choices that do not fit
+    /// the disk. A choice that is too large is clamped, and a missing one is 0 (least survives).
     pub(crate) fn lose_power_as(&mut self, choices: &[u64]) -> Losses {
         let mut choices = choices.iter();
         self.lose_power_with(Survival::Any, &mut |count| {
@@ -106,7 +106,8 @@ impl Disk {
             _ => Some((Sequence::default(), 0)),
         };
         let Some((sequence, end)) = cut else { return FileOutcome { size, writes } };
-        // On ext4, the file size includes the torn write's whole part in its last surviving page.
+        // On ext4, the size covers all the torn write's bytes in its last surviving page, even
+        // those after the tear.
         let started = writes.iter().filter(|it| it.sequence == sequence && it.offset < end);
         let size = match self.model {
             FilesystemModel::Ext4 => started.map(Write::implied_size).fold(size, u64::max),
@@ -116,7 +117,7 @@ impl Disk {
         FileOutcome { size, writes }
     }
 
-    /// Selects the first write that does not survive intact, and the offset at which it ends.
+    /// Selects the first write that does not survive intact, and the offset at which it is cut.
     fn select_prefix(
         &self,
         id: InodeId,
@@ -128,7 +129,7 @@ impl Disk {
         Some((parts[0].sequence, end.unwrap_or(0)))
     }
 
-    /// Selects a sector boundary strictly inside a write at which it can be torn, if there is one.
+    /// Selects the sector boundary at which a write is torn, or `None` if it cannot be torn.
     fn select_tear(&self, id: InodeId, parts: &[Write], choose: Choose<'_>) -> Option<u64> {
         let first = parts.iter().map(|part| part.offset).min()? / SECTOR_SIZE;
         let last = parts.iter().map(Write::end).max()?.saturating_sub(1) / SECTOR_SIZE;

@@ -1,4 +1,4 @@
-//! Refines the choices of a power loss to sectors, the unit that a disk writes atomically.
+//! Adds torn writes to the outcomes of a power loss. A disk writes only single sectors atomically.
 //!
 //! Each sector of a torn page holds one of the versions that it has had since its last sync,
 //! independently of the other sectors. POSIX also lets a file end at a sector boundary within an
@@ -34,7 +34,7 @@ impl Disk {
         self.dirty.keys().copied().filter(|id| paths.contains_key(id)).collect()
     }
 
-    /// Selects any outcome for a dirty file, given that all uncommitted metadata is lost.
+    /// Selects an outcome, possibly torn, for a dirty file. Assumes uncommitted metadata is lost.
     pub(super) fn select_with_tears(&self, id: InodeId, choose: Choose<'_>) -> FileOutcome {
         let choices = self.file_choices(id);
         let size = select_size(&choices, self.model, choose);
@@ -51,7 +51,7 @@ impl Disk {
         FileOutcome { size, writes }
     }
 
-    /// Whether the part of a write that falls into one page survives completely or not at all.
+    /// Whether `part`, the part of a write within one page, cannot be torn.
     pub(super) fn is_atomic(&self, id: InodeId, part: &Write) -> bool {
         self.model == FilesystemModel::Ext4
             && !part.is_store
@@ -80,7 +80,8 @@ impl Disk {
     }
 }
 
-/// Chooses among `count` untorn outcomes and, if `can_tear`, a torn one, which is `None`.
+/// Chooses one of `count` untorn outcomes, and returns its index. If `can_tear` is set, the choice
+/// can also be a torn outcome, which is returned as `None`.
 fn select_whole(count: usize, can_tear: bool, choose: Choose<'_>) -> Option<usize> {
     if !can_tear {
         return Some(if count > 1 { choose(count) } else { 0 });
@@ -137,7 +138,7 @@ fn select_parts(
     if is_ordered {
         return parts.truncate(torn[choose(torn.len())]);
     }
-    // One choice covers all sectors, as the digits of a mixed-radix number.
+    // One choice covers all sectors. It is a mixed-radix number with one digit per sector.
     let mut digits = choose(versions.values().fold(1, |all, count| all.saturating_mul(count + 1)));
     for count in versions.values_mut() {
         (*count, digits) = (digits % (*count + 1), digits / (*count + 1));

@@ -1,5 +1,5 @@
-//! Writes an ELF core file, like that of the kernel; see core(5). Memory that the
-//! process has not touched becomes holes, and unchanged parts of files are left to those files.
+//! Writes an ELF core file like the kernel's; see core(5). Untouched memory becomes holes.
+//! Unmodified file mappings are omitted, because a debugger can read them from the files.
 
 use super::Writer;
 use super::process::StoppedThread;
@@ -37,10 +37,10 @@ pub(super) struct CoreProcess<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Extent {
     Nothing,
-    /// The first page, by whose build id a debugger recognises the file.
+    /// Only the first page. It has the build id by which a debugger recognises the file.
     ElfHeader,
-    /// The pages that the process has touched. Reading the others of a shared mapping would
-    /// allocate them on the node's volume.
+    /// Only the pages that the process has touched. Reading an untouched page of a shared mapping
+    /// would allocate it on the node's volume.
     TouchedPages,
     AllPages,
 }
@@ -120,7 +120,7 @@ impl Memory {
         }
     }
 
-    /// Reads pages. Those that are skipped or unreadable are zero, or missing at the end.
+    /// Reads pages. Skipped or unreadable pages are zeros. If all are skipped, the result is empty.
     fn read(&self, address: u64, pages: u64, only_touched: bool) -> Vec<u8> {
         let entries = self.page_entries(address, pages);
         let is_wanted = |entry: &u64| !only_touched || entry & PRESENT_OR_SWAPPED != 0;
@@ -131,7 +131,7 @@ impl Memory {
                 if bytes.is_empty() {
                     bytes = vec![0; (pages * PAGE) as usize];
                 }
-                // A file's mapping may extend past the end of the file.
+                // Ignore errors, because a mapping may extend past the end of its file.
                 let _ = self.contents.read_exact_at(&mut bytes[start..end], address + start as u64);
             }
             start = end;
@@ -176,7 +176,8 @@ fn notes(process: &CoreProcess<'_>) -> io::Result<Vec<u8>> {
             }
         }
     }
-    // The kernel's copy names features of the host, whose registers a debugger would look for.
+    // The kernel's auxiliary vector lists the host's CPU features, and a debugger would look for
+    // their registers in the core. Substitute the values of the CPU model.
     let mut auxiliary = fs::read(format!("/proc/{}/auxv", process.host_tid))?;
     for [key, value] in auxiliary.as_chunks_mut::<8>().0.as_chunks_mut::<2>().0 {
         let fixed = cpu_model::auxiliary_values().into_iter().find(|it| it.0.to_le_bytes() == *key);
@@ -187,7 +188,7 @@ fn notes(process: &CoreProcess<'_>) -> io::Result<Vec<u8>> {
     Ok(notes)
 }
 
-/// Copies a field into a struct, and cuts it to `size_max` bytes.
+/// Copies at most `size_max` bytes of `value` into the C struct `target`, at `offset`.
 fn set_field(target: &mut [u8], offset: usize, size_max: usize, value: &[u8]) {
     let size = value.len().min(size_max);
     target[offset..offset + size].copy_from_slice(&value[..size]);

@@ -1,4 +1,4 @@
-//! The directory of a dump: private to the user, limited in size, and complete once it is visible.
+//! The directory of a dump. It is private to the user, has a size limit, and appears atomically.
 
 use crate::ipc::CoreSettings;
 use crate::ptrace::interrupts;
@@ -7,8 +7,8 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// The file that identifies a dump, and keeps its secrets out of Git. After this text, it has a
-/// comment for each file and directory of the dump.
+/// The name and header of the file that marks a directory as a dump and keeps its secrets out of
+/// Git. The header is followed by one comment line for each file and directory in the dump.
 const MARKER: (&str, &str) =
     (".gitignore", "# A dump of squall, which the next one replaces.\n*\n");
 
@@ -41,8 +41,8 @@ impl Writer {
         Ok(self.root.join(path))
     }
 
-    /// Creates a file for which `write` reserves its bytes with [`Writer::reserve`]. If they do not
-    /// fit, omits the whole file and returns false.
+    /// Creates a file and fills it with `write`, which must call [`Writer::reserve`] for its bytes.
+    /// If the file exceeds the size limit, removes it and returns false.
     pub(super) fn write_file(
         &mut self,
         path: &Path,
@@ -81,7 +81,7 @@ impl Writer {
     }
 }
 
-/// A dump that is written beside its final path. Dropping it removes what was not published.
+/// A dump in a temporary directory beside its final path. It is deleted on drop unless published.
 pub(crate) struct Directory {
     target: PathBuf,
     pub(crate) writer: Writer,
@@ -125,7 +125,7 @@ impl Drop for Directory {
     }
 }
 
-/// Returns the sorted relative paths of everything below a directory. A missing one has none.
+/// Returns the sorted relative paths of everything below `path`, or none if `path` is missing.
 fn list_names(path: &Path) -> io::Result<Vec<String>> {
     let entries = match fs::read_dir(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -152,11 +152,11 @@ fn format_entry(name: &str) -> String {
 fn check_replaceable(path: &Path) -> io::Result<()> {
     let marker = fs::read_to_string(path.join(MARKER.0)).unwrap_or_default();
     if marker.is_empty() && fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some()) {
-        // The directory can be large, such as a home directory, so it is not listed.
+        // Fail without listing the directory, which could be as large as a home directory.
         return Err(io::Error::other("it has files that are not from an earlier dump"));
     }
     let entries = marker.strip_prefix(MARKER.1).unwrap_or_default();
-    // Both lists have the same order, so one pass over the marker suffices.
+    // The marker's entries and the directory listing are both sorted, so one pass suffices.
     let mut entries = entries.lines();
     let is_foreign = |name: &String| !entries.any(|line| line == format_entry(name));
     let Some(name) = list_names(path)?.into_iter().find(is_foreign) else { return Ok(()) };

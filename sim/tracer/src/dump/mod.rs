@@ -1,4 +1,4 @@
-//! Writes the cores and the files of nodes to a directory of the host. A dump only reads a node.
+//! Writes the cores and the files of nodes to a host directory. Dumping never changes a node.
 
 mod core_file;
 mod directory;
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::OnceLock;
 
-/// The settings for [`write_hang_core`], which is called where no node is at hand.
+/// The settings for [`write_hang_core`], which takes neither a node nor settings as arguments.
 static HANG_SETTINGS: OnceLock<CoreSettings> = OnceLock::new();
 
 pub(crate) fn enable_hang_core(settings: &CoreSettings) {
@@ -51,8 +51,8 @@ pub(crate) fn dump_nodes(
     write().during(format_args!("cannot write {}", settings.directory.display()))
 }
 
-/// Writes a core of the process of a thread that hangs, if the settings ask for cores. The thread
-/// must be in a ptrace-stop. Returns lines for the report of the hang.
+/// Writes a core of a hung thread's process, if cores are enabled. The thread must be in a
+/// ptrace-stop. Returns lines to add to the hang report.
 pub(crate) fn write_hang_core(host_tid: i32) -> Vec<String> {
     let Some(settings) = HANG_SETTINGS.get() else { return Vec::new() };
     let write = || {

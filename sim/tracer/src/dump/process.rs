@@ -1,4 +1,4 @@
-//! Dumps one stopped process: its stacks, its core, and the binaries that only its node has.
+//! Dumps one stopped process: its stacks, its core, and any of its binaries that the host lacks.
 
 use super::core_file::{self, CoreProcess};
 use super::{Writer, files};
@@ -19,8 +19,8 @@ pub(super) struct StoppedThread {
     pub(super) tracee: Tracee,
 }
 
-/// Dumps the process of the thread `host_tid` into `directory`. All of its threads must be in a
-/// ptrace-stop. That thread comes first, and has received `signal` unless that is 0.
+/// Dumps the process of the thread `host_tid` into `directory`. All its threads must be in a
+/// ptrace-stop. `host_tid` is listed first. `signal` is the signal that it received, or 0.
 pub(crate) fn dump_process(
     writer: &mut Writer,
     directory: &Path,
@@ -59,7 +59,7 @@ fn list_threads(host_tid: i32) -> io::Result<Vec<StoppedThread>> {
     for entry in fs::read_dir(format!("/proc/{host_tid}/task"))? {
         let status = Status::from_file(entry?.path().join("status")).map_err(io::Error::other)?;
         let (tracee, tid) = (Tracee::new(status.pid), status.nspid.and_then(|mut ids| ids.pop()));
-        // A thread group leader stays in the list after it has exited.
+        // Skip a thread group leader that has exited. It is still listed, but has no registers.
         if tracee.registers().is_ok() {
             let thread = StoppedThread { tid: tid.unwrap_or_default(), name: status.name, tracee };
             threads.insert(if status.pid == host_tid { 0 } else { threads.len() }, thread);

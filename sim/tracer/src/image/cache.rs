@@ -54,12 +54,12 @@ pub(super) struct Cache {
     directory: PathBuf,
     ids: String,
     pub(super) limits: Limits,
-    /// The bytes and entries of the image that was last unpacked.
+    /// The byte count and the entry count of the most recently unpacked image.
     unpacked: Mutex<(u64, usize)>,
 }
 
-/// A directory that one process at a time may use. It is emptied before and after, so an
-/// interrupted process leaves nothing that the next would trust.
+/// A locked scratch directory. It is emptied before and after use, so that no process picks up the
+/// partial work of an interrupted one.
 pub(super) struct Workspace {
     pub(super) path: PathBuf,
     _lock: File,
@@ -177,7 +177,7 @@ impl Cache {
     }
 }
 
-/// Returns a text that changes whenever the file does.
+/// Returns a cache key that changes whenever the file changes.
 fn identify(path: &Path, tag: Option<&str>) -> io::Result<String> {
     let file = path.metadata()?;
     let times = [file.mtime(), file.mtime_nsec(), file.ctime(), file.ctime_nsec()];
@@ -219,7 +219,7 @@ pub(crate) fn load_packed(path: &Path, cache: &Path) -> io::Result<(Archive, Str
         cache.limits.bytes -= bytes;
         cache.limits.entries -= entries;
     }
-    // The tracer reads and mounts on these directories without resolving links.
+    // Reject symlinks here: the tracer reads and mounts on these paths without resolving them.
     for name in ["etc", "run", "var"] {
         if root_of(&index.host).join(name).is_symlink() {
             return invalid(format!("its /{name} is a symbolic link"));
@@ -230,14 +230,14 @@ pub(crate) fn load_packed(path: &Path, cache: &Path) -> io::Result<(Archive, Str
     Ok(loaded)
 }
 
-/// Returns the directories of a cached image that do not belong to root with the mode 0755. A
+/// Returns the directories of a cached image whose owner or mode is not the default (root, 0755). A
 /// directory precedes its entries.
 pub(crate) fn read_directories(image: &Path) -> io::Result<Vec<Ownership>> {
     ipc::receive(&mut File::open(image.join(DIRECTORIES))?)
 }
 
-/// Gives the files of a cached image their owners, unless that has been done. The caller must be in
-/// a user namespace that maps those ids.
+/// Sets the owners of a cached image's files, unless they are already set. The caller must be in a
+/// user namespace that maps the owners' ids.
 pub(crate) fn apply_owners(image: &Path) -> io::Result<()> {
     let list = image.join(FILES);
     let mut file = match File::open(&list) {

@@ -1,4 +1,4 @@
-//! Has `docker`, `podman` or `skopeo` export an image that is given by name.
+//! Exports a named image with `docker`, `podman` or `skopeo`.
 
 use super::invalid;
 use std::io::{self, ErrorKind};

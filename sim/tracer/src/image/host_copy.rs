@@ -1,4 +1,4 @@
-//! Caches the sources of bind mounts in the layout of images.
+//! Copies the sources of bind mounts into the cache, using the same directory layout as images.
 //!
 //! An overlay on the host's own directory would show runs its owners and times, and every edit
 //! during a sweep. A source has one copy, which is updated in place, and further ones only while
@@ -16,10 +16,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
-/// The file with the [`Index`] of a complete copy.
+/// The name of the file that stores a copy's [`Index`]. It is written once the copy is complete.
 const INDEX: &str = "index";
 
-/// Sorted pairs of an entry's stamp and the digest of its path, mode and contents.
+/// One `(stamp, digest)` pair per entry, sorted. The digest covers the path, mode and contents.
 type Index = Vec<(String, String)>;
 
 struct Entry {
@@ -47,7 +47,7 @@ pub(super) fn load(source: &Path, owner: (u32, u32), cache: &Path) -> io::Result
     if bytes > Limits::DEFAULT.bytes {
         return invalid(format!("it has more than {} GiB", Limits::DEFAULT.bytes >> 30));
     }
-    // Copies are not synced, so none is trusted after the host has rebooted.
+    // Copies are not synced, so the index name includes the boot id: a host reboot invalidates it.
     let boot_id = fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
     let index_name = format!("{INDEX}.{}", boot_id.trim());
     let mut slot = 0;
@@ -105,7 +105,7 @@ fn list(source: PathBuf, cache: &Path) -> io::Result<Vec<Entry>> {
     Ok(entries)
 }
 
-/// Returns the digest of an entry that has not changed since `index` was written.
+/// Returns an entry's digest from `index`, or `None` if the entry is new or has changed.
 fn find<'a>(index: &'a Index, entry: &Entry) -> Option<&'a String> {
     Some(&index[index.binary_search_by(|it| it.0.cmp(&entry.stamp)).ok()?].1)
 }
@@ -153,14 +153,14 @@ fn copy(Entry { source, path, metadata, .. }: &Entry, to: &Path) -> io::Result<S
     Ok(hash(format!("{:?}", (path, metadata.mode(), contents)).as_bytes()))
 }
 
-/// Gives a file a fixed time, so that all checkouts of a project have the same runs.
+/// Gives a file fixed timestamps, so that runs are the same in every checkout of a project.
 fn reset_times(path: &Path) -> io::Result<()> {
     let time = Timespec { tv_sec: LATEST_SECONDS as i64, tv_nsec: 0 };
     let times = Timestamps { last_access: time, last_modification: time };
     Ok(rustix::fs::utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?)
 }
 
-/// Lists the owners, and the modes of directories, for the tracer to apply.
+/// Writes the lists of owners and directory modes that the tracer applies later.
 fn write_owners(entries: &[Entry], (uid, gid): (u32, u32), directory: &Path) -> io::Result<()> {
     let (mut directories, mut files) = (Vec::new(), Vec::new());
     for Entry { path, metadata, .. } in entries {

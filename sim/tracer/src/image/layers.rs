@@ -19,11 +19,12 @@ use std::time::Duration;
 use tar::EntryType;
 
 const WHITEOUT_PREFIX: &[u8] = b".wh.";
-/// What follows [`WHITEOUT_PREFIX`] in the name that hides all entries of its directory.
+/// After [`WHITEOUT_PREFIX`], marks an opaque whiteout: it hides a directory's earlier entries.
 const OPAQUE: &[u8] = b".wh..opq";
-/// The latest modification time of a file: a day before a run's clocks begin, 2024-12-31.
+/// Modification times are clamped to 2024-12-31, one day before a run's clocks begin.
 pub(super) const LATEST_SECONDS: u64 = 1_735_603_200;
-/// These files keep their modification times, which `.pyc` files and JVM class archives record.
+/// Files with these extensions keep their times, because `.pyc` files and JVM class archives record
+/// those times.
 const UNCLAMPED_EXTENSIONS: [&str; 2] = ["jar", "py"];
 /// The latest time that all of the host's file systems can store.
 const STORABLE_SECONDS: u64 = i32::MAX as u64;
@@ -51,7 +52,7 @@ impl Limits {
 #[derive(Clone, PartialEq, Eq)]
 enum Kind {
     Directory,
-    /// A regular file, whose contents are in the file with this number.
+    /// A regular file. The number is the name of its data file in the tree's `contents` directory.
     File(usize),
     Symlink(PathBuf),
 }
@@ -113,11 +114,11 @@ impl Tree<'_> {
     /// Applies a layer, and returns the digest of its uncompressed contents.
     fn read_layer(&mut self, stored: &mut dyn Read) -> io::Result<String> {
         let mut stored = BufReader::with_capacity(1 << 16, stored);
-        // The tar crate reads an entry's extended headers into memory, however long they are.
+        // The tar crate reads extended headers of any length into memory, so limit what it reads.
         let budget = Cell::new(METADATA_MAX);
         let mut budgeted = Budgeted(decompress(&mut stored)?, &budget);
         let mut plain = Hashing::new(&mut budgeted);
-        // umoci omits the padding of the last entry, and the blocks that end an archive.
+        // Append zeros, because umoci omits the last entry's padding and the end-of-archive blocks.
         let padding = Cell::new(METADATA_MAX);
         let mut padded = (&mut plain).chain(Budgeted(io::repeat(0).take(1024), &padding));
         for entry in tar::Archive::new(&mut padded as &mut dyn Read).entries()? {
@@ -184,7 +185,7 @@ impl Tree<'_> {
         self.limits.check_entries(self.entry_count)
     }
 
-    /// Follows the links in the parent of an entry's path. Returns `None` for the root directory.
+    /// Returns `path` with the symlinks in its parent resolved, or `None` for the root directory.
     fn locate(&self, path: &Path) -> io::Result<Option<PathBuf>> {
         if path.components().any(|component| component == Component::ParentDir) {
             return invalid("a path in a layer must not contain `..`");
@@ -284,12 +285,12 @@ impl Tree<'_> {
         Ok([directories, files])
     }
 
-    /// Creates one entry. Each case fails if `path` exists, even under another spelling.
+    /// Creates one entry. Fails if `path` exists, even under another spelling of its name.
     fn create(&self, path: &Path, entry: &Entry) -> io::Result<()> {
         let mode = match &entry.kind {
             Kind::Symlink(target) => return symlink(target, path),
             Kind::Directory => fs::create_dir(path).map(|()| 0o755)?,
-            // Without its set-user-ID and set-group-ID bits, a file is harmless on the host.
+            // Clear the setuid and setgid bits, so that the file is harmless on the host.
             Kind::File(number) => {
                 fs::hard_link(self.contents.join(number.to_string()), path)?;
                 entry.mode & 0o1777
@@ -299,7 +300,7 @@ impl Tree<'_> {
     }
 }
 
-/// Returns the fraction of an entry's modification time, which `squall pack` gives nine digits.
+/// Returns the nanoseconds of an entry's PAX `mtime`. `squall pack` writes all nine digits.
 fn read_nanoseconds(entry: &mut tar::Entry<'_, &mut dyn Read>) -> Option<u32> {
     let time = entry.pax_extensions().ok()??.flatten().find(|it| it.key() == Ok("mtime"))?;
     time.value().ok()?.split_once('.')?.1.get(..9)?.parse().ok()

@@ -13,7 +13,7 @@ const NAME_ANNOTATIONS: [&str; 2] =
 /// How deeply indexes may be nested.
 const DEPTH_MAX: usize = 8;
 
-/// One image of a source.
+/// The configuration and the layers of one image.
 pub(super) struct Manifest {
     /// The JSON text of the configuration.
     pub(super) config: String,
@@ -24,8 +24,8 @@ pub(super) struct Manifest {
 impl Manifest {
     pub(super) fn find(source: &Source, tag: Option<&str>) -> io::Result<Manifest> {
         let from_index = || Manifest::read(source, find_in_index(source, tag)?);
-        // Recent versions of Docker write both files. Their index can list absent platforms, and
-        // their `manifest.json` has only the platform of the machine that saved the image.
+        // Recent versions of Docker write both `manifest.json` and `index.json`. The index can list
+        // absent platforms. The manifest has only the platform of the machine that saved the image.
         if has_file(source, "manifest.json")? {
             let found = Manifest::read(source, find_in_docker_manifest(source, tag)?);
             found.or_else(|error| from_index().map_err(|_| error))
@@ -43,7 +43,7 @@ impl Manifest {
         let config = source.read_text(&config_name)?;
         let parsed = parse(&config_name, &config)?;
         let platform = platform_of(&parsed);
-        // The repro in an archive of another architecture is refused later, with a remedy.
+        // Accept a packed image of any architecture: its repro is refused later, with a remedy.
         if !is_native(&platform) && !super::pack::is_packed(&config) {
             return refuse_platforms(&platform);
         }
@@ -108,7 +108,8 @@ fn blob_name(descriptor: &Value) -> io::Result<String> {
     Ok(format!("blobs/sha256/{}", hash_in(&descriptor["digest"])?))
 }
 
-/// Returns the entries that have the name `tag`, or all if there is only one name.
+/// Returns the entries named `tag`, or all entries if `tag` is `None`. Fails unless the selected
+/// entries all have the same names.
 fn select<'a>(
     entries: &'a [Value],
     tag: Option<&str>,
@@ -212,7 +213,7 @@ fn parse_health_check(config: &Value) -> io::Result<Option<HealthCheck>> {
         Some(_) => return invalid(format!("its health check {test:?} names no command")),
     };
     command.extend_from_slice(&test[1..]);
-    // Zero selects the default.
+    // A missing or zero value selects the default.
     let number = |key: &str, default| check[key].as_u64().filter(|it| *it > 0).unwrap_or(default);
     let attempt =
         number("Interval", DEFAULT_NANOS).saturating_add(number("Timeout", DEFAULT_NANOS));

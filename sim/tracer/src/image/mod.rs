@@ -38,7 +38,7 @@ pub enum Location<'a> {
         /// The tag that selects one of several images there.
         tag: Option<&'a str>,
     },
-    /// A name, which the installed `docker`, `podman` or `skopeo` exports.
+    /// The name of an image to export with the installed `docker`, `podman` or `skopeo`.
     Name(&'a str),
 }
 
@@ -46,8 +46,8 @@ pub enum Location<'a> {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Image {
-    /// The digest of the image's configuration, which covers its layers and is the same in every
-    /// format, as `sha256:HEX`.
+    /// The digest of the image's configuration, as `sha256:HEX`. It also covers the layers, and
+    /// does not depend on the archive format.
     pub digest: String,
     /// How the image is meant to be run.
     pub config: ImageConfig,
@@ -125,7 +125,7 @@ impl Image {
     }
 }
 
-/// A file or directory of the host, cached like an image that has it at [`HostCopy::PATH`].
+/// A cached copy of a host file or directory, stored as an image containing [`HostCopy::PATH`].
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct HostCopy {
@@ -167,8 +167,8 @@ pub(crate) fn resolve_below(root: &Path, path: &Path) -> io::Result<PathBuf> {
     resolve(path, &|path| root.join(path).read_link().ok())
 }
 
-/// Returns the relative path without symbolic links and `..` that `path` leads to. Components that
-/// do not exist are kept. `read_link` returns the target of a link, and `None` for other paths.
+/// Resolves the symbolic links and `..` in `path`, and returns a relative path. Components that do
+/// not exist are kept. `read_link` returns the target of a link, and `None` for other paths.
 pub(crate) fn resolve(
     path: &Path,
     read_link: &dyn Fn(&Path) -> Option<PathBuf>,

@@ -1,5 +1,5 @@
-//! Writes the archives of `squall pack`, in the format of `docker save` with three more files. The
-//! host, each image and each bind mount become an image that has only the files that a run used.
+//! Writes the archives of `squall pack`: the format of `docker save`, plus three files. The host,
+//! each image and each bind mount are each packed as an image with only the files that a run used.
 
 use super::cache::{CONFIG, DIRECTORIES, FILES, Ownership};
 use super::source::{Hashing, hash};
@@ -30,14 +30,14 @@ pub(super) fn is_packed(config: &str) -> bool {
     serde_json::from_str::<Value>(config).is_ok_and(|config| config[PACKED_KEY] == true)
 }
 
-/// Returns true for a file that was packed without its contents. It has the sticky bit, which Linux
-/// ignores on regular files.
+/// Returns true for a file that was packed without its contents. Such a file is marked with the
+/// sticky bit, which Linux ignores on regular files.
 pub(crate) fn is_placeholder(stat: &rustix::fs::Stat) -> bool {
     stat.st_size == 0
         && stat.st_mode & (libc::S_IFMT | libc::S_ISVTX) == libc::S_IFREG | libc::S_ISVTX
 }
 
-/// Writes an archive, and returns the regular files whose contents it has.
+/// Writes an archive, and returns the regular files that were packed with their contents.
 pub(crate) fn write(request: &PackRequest, host: &Host) -> io::Result<Vec<UsedFile>> {
     let mut index = request.index.clone();
     (index.user, index.host) = (host.user(), "0".into());
@@ -121,7 +121,7 @@ fn pending_owners(cached: Option<&Path>) -> Vec<Ownership> {
 /// A selection of the files below `root`.
 struct Layer {
     root: PathBuf,
-    /// Whether the contents of each path are needed. No parent of a path is a symbolic link.
+    /// Maps each path to whether its contents are needed. No parent of a path is a symbolic link.
     entries: RefCell<BTreeMap<PathBuf, bool>>,
 }
 
@@ -148,8 +148,8 @@ impl Layer {
         Ok(())
     }
 
-    /// Writes the entries that exist, and returns those with contents. Without `owners`, all belong
-    /// to the user who runs the archive.
+    /// Writes the entries that exist, and returns the files that were packed with their contents.
+    /// If `owners` is `None`, all entries belong to the user who runs the archive.
     fn write(self, to: &Path, owners: Option<Vec<Ownership>>) -> io::Result<Vec<PathBuf>> {
         let (mut file, mut packed) = (File::create(to)?, Vec::new());
         let mut layer = Builder::new(&mut file);

@@ -42,7 +42,7 @@ impl Source {
         file.rewind()?;
         let members = list_members(&file, limits).map_err(|error| match error.kind() {
             ErrorKind::QuotaExceeded => error,
-            // The errors of the tar crate quote the bytes that it has taken for a header.
+            // Replace the tar crate's error, which quotes the raw bytes of the supposed header.
             _ => io::Error::other("it is not a tar archive, or is damaged"),
         })?;
         Ok(Source::Archive(file, members))
@@ -82,7 +82,7 @@ impl Source {
     }
 }
 
-/// Opens a regular file. Opening a FIFO would block, and a device may have no end.
+/// Opens a file only if it is regular. Opening a FIFO would block, and a device may have no end.
 fn open_regular(path: &Path) -> io::Result<File> {
     if path.metadata()?.is_file() { File::open(path) } else { invalid("it is not a regular file") }
 }
@@ -112,7 +112,7 @@ trait ReadSeek: Read + Seek {}
 
 impl<T: Read + Seek> ReadSeek for T {}
 
-/// Checks the SHA-256 digest of a file whose name is one, as with all blobs.
+/// If a file is named after a SHA-256 digest, as all blobs are, checks that it equals `actual`.
 pub(super) fn verify_name(name: &str, actual: &str) -> io::Result<()> {
     let stem = name.rsplit('/').next().unwrap_or(name).trim_end_matches(".json");
     if is_hash(stem) && stem != actual {
@@ -153,7 +153,7 @@ impl Read for Hashing<'_> {
     }
 }
 
-/// A reader that fails once it has read more bytes than the cell allows.
+/// A reader that deducts the bytes it reads from a shared budget, and fails if that runs out.
 pub(super) struct Budgeted<'a, R>(pub(super) R, pub(super) &'a Cell<u64>);
 
 impl<R: Read> Read for Budgeted<'_, R> {

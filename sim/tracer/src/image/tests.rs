@@ -16,7 +16,7 @@ use tar::EntryType::{self, Char, Directory, Link, Regular, Symlink};
 /// An entry's type and path, and its contents or its target.
 type Entry<'a> = (EntryType, &'a str, &'a str);
 
-/// Returns a tar archive. The paths are not checked, unlike with the methods of `tar::Builder`.
+/// Returns a tar archive. Bypasses the path checks of `tar::Builder`, so any path is allowed.
 fn layer(entries: &[Entry<'_>]) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
     for &(kind, path, text) in entries {
@@ -180,7 +180,7 @@ fn no_entry_reaches_outside_the_image() {
     let fixture = Fixture::new("hostile");
     let outside = fixture.0.join("outside");
     let (absolute, before) = (outside.to_str().unwrap(), outside.join("file").metadata().unwrap());
-    // This leads from the root of a partly unpacked image to `outside`.
+    // The path of `outside`, relative to the root of a partly unpacked image.
     let relative = "../../../../outside";
     for target in [absolute, relative] {
         let (link, file) = ((Symlink, "link", target), &format!("{target}/file"));

@@ -129,8 +129,8 @@ impl Stack {
         self.ports.contains(&(socket.protocol, socket.local.port(), id))
     }
 
-    /// Returns the bindings of the node's connections that have this local port. They include
-    /// accepted and orphaned connections and those in TIME_WAIT, none of which is in `ports`.
+    /// Returns the bindings of the node's connections that have this local port. This includes
+    /// accepted, orphaned and TIME_WAIT connections, which `ports` does not list.
     fn connections_on(&self, protocol: Protocol, port: u16) -> Vec<Binding> {
         if protocol != Protocol::Tcp {
             return Vec::new();

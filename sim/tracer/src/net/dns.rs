@@ -1,5 +1,5 @@
-//! The name server that `/etc/resolv.conf` names (RFC 1035). It knows the names of the cluster, and
-//! answers that no other name exists.
+//! The node's name server (RFC 1035), as listed in `/etc/resolv.conf`. It resolves the names of the
+//! cluster, and answers NXDOMAIN for all others.
 
 use super::faults::{DnsFault, NetworkEvent};
 use super::{Datagram, IpHeader, Packet, Stack};
@@ -33,8 +33,8 @@ pub(super) struct NameServer {
     pub(super) hosts: String,
     pub(super) faults: Vec<DnsFault>,
     pub(super) shuffles_addresses: bool,
-    /// Whether a program has bound the port of DNS. While such a program is down, lookups at
-    /// 127.0.0.1 must fail as temporary errors.
+    /// Whether a program has ever bound UDP port 53. If so, this server stops answering at
+    /// 127.0.0.1, because lookups there must fail with a temporary error while the program is down.
     pub(super) is_replaced: bool,
 }
 
@@ -160,7 +160,7 @@ fn encode_name(name: &str) -> Vec<u8> {
     bytes
 }
 
-/// Returns the name at the start of `bytes` with dots between its labels, and its encoded size.
+/// Parses the name at the start of `bytes`. Returns it in dotted form, with its encoded size.
 fn parse_name(bytes: &[u8]) -> Option<(Vec<u8>, usize)> {
     let (mut labels, mut offset) = (Vec::new(), 0);
     loop {

@@ -14,12 +14,12 @@ pub enum ConnectionAction {
     Reset,
     /// The connection's segments are discarded from now on.
     Drop {
-        /// Whether that applies to the segments for this node.
+        /// Whether the segments sent to this node are discarded.
         inbound: bool,
-        /// Whether that applies to the segments from this node.
+        /// Whether the segments sent by this node are discarded.
         outbound: bool,
     },
-    /// This node's answer to data on an accepted connection is replaced by an RST to both ends.
+    /// When this node responds on an accepted connection, both ends receive an RST instead.
     CutResponse,
 }
 
@@ -31,11 +31,11 @@ pub struct ConnectionFault {
     pub id: u32,
     /// What happens to the connections.
     pub action: ConnectionAction,
-    /// The addresses that the other end may have.
+    /// The fault affects only connections whose peer has one of these addresses.
     pub peers: Vec<Ipv4Addr>,
     /// The port on which the connection was accepted, or `None` for any.
     pub port: Option<u16>,
-    /// The maximum number of connections.
+    /// The maximum number of connections that the fault affects.
     pub count: u32,
     /// The seed for choosing among the connections.
     pub seed: u64,
@@ -59,12 +59,13 @@ pub struct NetworkRules {
     pub hosts: String,
     /// The faults of the name server.
     pub dns: Vec<DnsFault>,
-    /// The faults that wait for a response to cut.
+    /// The pending `CutResponse` faults. Each acts when the node sends a matching response.
     pub cuts: Vec<ConnectionFault>,
     /// The nodes that share a network namespace.
     #[doc(hidden)]
     pub groups: Vec<NetworkGroup>,
-    /// The configured addresses of nodes. They may be outside 10.0.0.0/8, or among the clients'.
+    /// Explicitly configured node addresses. They may lie outside 10.0.0.0/8, or inside the client
+    /// range 10.1.0.0/16.
     pub fixed_addresses: Vec<Ipv4Addr>,
     /// The addresses for which ARP gets no answer.
     #[doc(hidden)]

@@ -53,7 +53,8 @@ impl Stack {
         self.deliver_loopback();
     }
 
-    /// Cuts the connection if a fault waits for `response`, which the socket is about to send.
+    /// Cuts the connection if a pending `CutResponse` fault selects it. `response` is the segment
+    /// that the socket is about to send.
     pub(super) fn intercept_response(&mut self, id: SocketId, response: &Segment) {
         let socket = &self.sockets[id];
         if socket.outgoing || !self.is_intact(socket) {
@@ -69,7 +70,7 @@ impl Stack {
         self.report_broken(id, Some(fault), action);
         let to_server = response.reply(SegmentKind::Reset);
         self.emit(Packet::Tcp(to_server.reply(SegmentKind::Reset)));
-        // The caller still uses the socket, so its own RST arrives with the next request.
+        // The caller is still using the socket, so defer the socket's RST until the next request.
         self.deliver_later(Packet::Tcp(to_server), 0);
     }
 
@@ -101,8 +102,8 @@ impl Stack {
         }
     }
 
-    /// Records a segment of a connection, and drops the connection if it has been idle for too
-    /// long. No program can tell whether that happened earlier, so it needs no timer.
+    /// Records the time of a connection's segment, and drops the connection if it was idle for too
+    /// long. No timer is needed, because a program cannot observe the drop before the next segment.
     fn check_idle_time(&mut self, tuple: Tuple) {
         let (Some(timeout), Some(&id)) = (self.settings.idle_timeout, self.tuples.get(&tuple))
         else {
@@ -129,7 +130,7 @@ impl Stack {
         let socket = &self.sockets[id];
         let (local, remote) = (socket.local, socket.remote());
         self.middlebox.broken.insert((local, remote), (socket.connection.client, action));
-        // The other end of a simulated client's connection is in this stack too.
+        // Update both ends, because a simulated client's socket is in this stack too.
         for end in self.tuples.get(&(remote, local)).copied().into_iter().chain([id]) {
             let socket = &mut self.sockets[end];
             socket.loses_segments = true;

@@ -68,7 +68,7 @@ pub struct Segment {
     pub(super) window_end: u64,
     /// Whether this is a keepalive or window probe, which asks for an immediate ACK.
     pub(super) probe: bool,
-    /// Whether the sender uses Nagle's algorithm, so that its next data may wait for the ACK.
+    /// Whether the sender uses Nagle's algorithm. If so, it may hold data until it gets an ACK.
     pub(super) nagle: bool,
     #[serde(with = "serde_bytes")]
     pub(super) payload: Vec<u8>,
@@ -170,7 +170,7 @@ pub struct TcpSettings {
     pub timeout: u64,
     /// The maximum number of unacknowledged segments on one connection.
     pub max_in_flight: u32,
-    /// After how many nanoseconds without a segment a connection is dropped silently.
+    /// The idle time in nanoseconds after which a connection is silently dropped.
     pub idle_timeout: Option<u64>,
 }
 

@@ -3,7 +3,7 @@
 use super::MSS;
 use std::collections::{BTreeMap, VecDeque};
 
-/// See [`Receiver::is_unread`], in nanoseconds.
+/// The threshold of [`Receiver::is_unread`], in nanoseconds.
 const UNREAD_TIME: u64 = 3_000_000_000;
 
 #[derive(Clone, Debug, Default)]
@@ -20,7 +20,7 @@ pub(super) struct Receiver {
     /// Whether the FIN and everything before it have arrived.
     pub(super) finished: bool,
     pub(super) last_arrival: u64,
-    /// The first arrival of new data since the program last read.
+    /// The time at which data first arrived after the program's last read.
     unread_since: Option<u64>,
 }
 
@@ -75,7 +75,7 @@ impl Receiver {
         copy_range(&self.buffer, 0, limit.min(self.buffer.len()))
     }
 
-    /// Returns the bytes from `sequence` on, none of which may have been consumed.
+    /// Returns the bytes from `sequence` on. The caller must ensure that they are all still unread.
     pub(super) fn copy_since(&self, sequence: u64) -> Vec<u8> {
         let count = (self.next - sequence) as usize;
         copy_range(&self.buffer, self.buffer.len() - count, count)

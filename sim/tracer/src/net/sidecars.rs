@@ -11,9 +11,9 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 pub struct NetworkGroup {
     /// The addresses of the nodes.
     pub members: Vec<Ipv4Addr>,
-    /// Each TCP port, with the member that has bound it last.
+    /// Each bound TCP port, with the address of the member that bound it most recently.
     pub tcp: Vec<SocketAddrV4>,
-    /// Each UDP port, with the member that has bound it last.
+    /// Each bound UDP port, with the address of the member that bound it most recently.
     pub udp: Vec<SocketAddrV4>,
 }
 

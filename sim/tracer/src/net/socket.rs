@@ -21,7 +21,7 @@ pub(super) const UNBOUND: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED
 /// The maximum socket buffer size (`net.core.rmem_max` and `wmem_max`), which is also the default
 /// for UDP.
 pub(crate) const BUFFER_MAX: usize = 212_992;
-/// The largest buffer size whose double fits into an `int`.
+/// The largest requested buffer size that still fits into an `int` after it is doubled.
 const FORCED_BUFFER_MAX: usize = i32::MAX as usize / 2;
 
 /// Identifies a socket within one network stack. Ids are not reused.
@@ -55,16 +55,16 @@ pub(crate) struct Options {
     pub(crate) linger: Option<u64>,
     pub(crate) no_delay: bool,
     pub(crate) cork: bool,
-    /// `TCP_NOTSENT_LOWAT`: the socket is writable only with fewer unsent bytes. 0 means no limit.
+    /// `TCP_NOTSENT_LOWAT`: the limit on unsent bytes for a writable socket. 0 means no limit.
     pub(crate) unsent_low_water: usize,
     /// `IP_BIND_ADDRESS_NO_PORT`: whether `bind` leaves the choice of an ephemeral port for later.
     pub(crate) defers_port: bool,
-    /// How long `TCP_DEFER_ACCEPT` keeps a connection without data from being accepted.
+    /// `TCP_DEFER_ACCEPT`: how long a connection without data stays out of the accept queue.
     pub(crate) accept_delay: u64,
     pub(crate) free_bind: bool,
     /// `IP_RECVERR`: whether a UDP socket gets ICMP errors even if it is not connected.
     pub(crate) receive_errors: bool,
-    /// `IPV6_RECVERR`: the same for datagrams to `::1`.
+    /// `IPV6_RECVERR`: like `receive_errors`, for datagrams to `::1`.
     pub(crate) receive_v6_errors: bool,
     pub(crate) send_buffer: usize,
     pub(crate) receive_buffer: usize,
@@ -180,14 +180,14 @@ pub(super) struct Socket {
     pub(super) phase: ConnectPhase,
     pub(super) connection: ConnectionId,
     pub(super) outgoing: bool,
-    /// Whether the peer is in the same network stack, so that segments arrive immediately and are
-    /// never lost.
+    /// Whether the peer is in the same network stack. If so, segments bypass the simulated network,
+    /// which would delay or lose them.
     pub(super) loopback: bool,
     /// Whether a fault discards segments, so that even a loopback connection needs its timers.
     pub(super) loses_segments: bool,
-    /// Whether data has arrived since the socket last sent any.
+    /// Whether data has arrived since the socket last sent data.
     pub(super) owes_response: bool,
-    /// When the connection last had a segment, if there is an idle timeout.
+    /// The time of the connection's latest segment. It is tracked only if there is an idle timeout.
     pub(super) last_segment: Option<u64>,
     pub(super) sender: Sender,
     pub(super) receiver: Receiver,
@@ -208,8 +208,8 @@ pub(super) struct Socket {
     pub(super) datagrams: VecDeque<Datagram>,
     /// The number of bytes of the receive buffer that the queued datagrams occupy.
     pub(super) datagram_bytes: usize,
-    /// With `IP_RECVERR`: the beginning of the latest datagram to each destination, which an ICMP
-    /// error would quote.
+    /// With `IP_RECVERR`: the first bytes of the latest datagram sent to each destination. An ICMP
+    /// error quotes these bytes.
     pub(super) quotes: BTreeMap<SocketAddrV4, Datagram>,
     /// The undeliverable datagrams that `MSG_ERRQUEUE` returns.
     pub(super) error_queue: VecDeque<Datagram>,
@@ -258,7 +258,7 @@ impl Socket {
         self.peer.unwrap_or(UNBOUND)
     }
 
-    /// Returns true if every segment of the connection arrives at once.
+    /// Returns true for a loopback connection, unless a fault discards its segments.
     pub(super) fn is_reliable(&self) -> bool {
         self.loopback && !self.loses_segments
     }

@@ -88,8 +88,8 @@ pub(crate) struct Stack {
     seed: u64,
     pub(super) now: u64,
     pub(super) sockets: Sockets,
-    /// The sockets that reserve a local port. Accepted sockets and closed (orphaned) sockets
-    /// occupy theirs through `tuples`.
+    /// The sockets that reserve a local port. Accepted sockets and closed (orphaned) sockets are
+    /// not listed: their entries in `tuples` keep their ports in use.
     pub(super) ports: BTreeSet<(Protocol, u16, SocketId)>,
     pub(super) port_counter: u64,
     pub(super) tuples: BTreeMap<Tuple, SocketId>,
@@ -115,7 +115,7 @@ pub(crate) struct Stack {
     pub(super) listening: Vec<u16>,
     connections: BTreeMap<SocketId, Connection>,
     connections_changed: bool,
-    /// Whether any socket has had a linger time. Until then, `close` need not look at its file.
+    /// Whether any socket has ever had a linger time. If not, `close` skips the `SO_LINGER` check.
     pub(crate) uses_linger: bool,
 }
 
@@ -127,8 +127,8 @@ impl Stack {
             fixed_addresses: Vec::new(),
             unreachable: Vec::new(),
             groups: Vec::new(),
-            // Both settings must be at least 1. A zero timeout would make the timer fire forever,
-            // and a zero limit would prevent all sending.
+            // `retransmit` and `max_in_flight` must be at least 1. A zero timeout would make the
+            // timer fire forever, and a zero limit would prevent all sending.
             settings: TcpSettings {
                 retransmit: settings.retransmit.max(1),
                 max_in_flight: settings.max_in_flight.max(1),

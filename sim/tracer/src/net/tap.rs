@@ -1,5 +1,5 @@
-//! Reports each outgoing TCP connection as its client sees it, also on the loopback interface, so
-//! that the simulator can follow requests without reassembling segments.
+//! Reports the events of each outgoing TCP connection, including loopback ones, from the client's
+//! side. The simulator can then follow requests without reassembling segments.
 
 use super::{NetError, SocketId};
 use crate::ipc::JobId;
@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-/// The most bytes reported per response. Loopback traffic takes no time, so it is unbounded.
+/// The most bytes reported per tracer response. Loopback traffic takes no virtual time, so nothing
+/// else limits it.
 const MAX_BYTES: usize = 16 << 20;
 
 /// An event of an outgoing TCP connection.
@@ -55,7 +56,7 @@ impl TapEnd {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tap {
-    /// The command of the process that has last called `connect`.
+    /// The command whose process most recently called `connect`.
     pub(crate) caller: Option<JobId>,
     sockets: BTreeSet<SocketId>,
     events: Vec<(u64, TapEvent)>,

@@ -1,5 +1,5 @@
-//! The mechanisms with which TCP holds something back: Nagle's algorithm and the delayed ACKs that
-//! it waits for, `TCP_CORK`, `MSG_MORE` and `TCP_DEFER_ACCEPT`.
+//! The mechanisms that make TCP wait: Nagle's algorithm, the delayed ACKs that it depends on,
+//! `TCP_CORK`, `MSG_MORE` and `TCP_DEFER_ACCEPT`.
 
 use super::socket::{IN, Owner, State};
 use super::{MSS, SECOND, SegmentKind, SocketId, Stack, TapEvent};
@@ -10,17 +10,17 @@ const CORK_TIMEOUT: u64 = SECOND / 5;
 /// Linux's shortest delayed-ACK timeout (`TCP_ATO_MIN`).
 const ACK_TIMEOUT: u64 = SECOND / 25;
 
-/// What a connection holds back.
+/// The data and the ACK that a connection is delaying, with their deadlines.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Deferral {
-    /// The written bytes that the sender does not have yet. They are less than one segment.
+    /// Written bytes that have not been passed to the `Sender` yet. Always less than one segment.
     held: Vec<u8>,
-    /// When corked bytes are sent, or the connection enters its listener's accept queue.
+    /// The time at which `TCP_CORK` releases `held`, or `TCP_DEFER_ACCEPT` releases the connection.
     pub(super) deadline: Option<u64>,
     /// The sequence number at which the latest partial segment ends.
     partial_end: u64,
-    /// Whether the program has recently answered data at once. Linux then expects that the next
-    /// answer can carry the ACK, and calls this "ping-pong mode".
+    /// Linux's "ping-pong mode": the program recently replied to data immediately, so ACKs are
+    /// delayed in the hope that the next reply can carry them.
     pub(super) is_interactive: bool,
     /// The deadline of a delayed ACK to a peer that uses Nagle's algorithm.
     pub(super) ack_deadline: Option<u64>,
@@ -116,7 +116,8 @@ impl Stack {
         }
     }
 
-    /// Handles the delayed-ACK timer, and `TCP_QUICKACK`.
+    /// Sets `TCP_QUICKACK`. Enabling it sends any delayed ACK, so the delayed-ACK timer calls this
+    /// function too.
     pub(crate) fn set_quick_ack(&mut self, id: SocketId, is_enabled: bool) {
         let socket = &mut self.sockets[id];
         socket.deferral.is_interactive = !is_enabled;
@@ -136,7 +137,7 @@ impl Stack {
         }
     }
 
-    /// Moves a connection to its listener's accept queue if `TCP_DEFER_ACCEPT` has kept it out.
+    /// Moves a connection that `TCP_DEFER_ACCEPT` is delaying to its listener's accept queue.
     pub(super) fn end_accept_delay(&mut self, id: SocketId) {
         let socket = &mut self.sockets[id];
         if let Owner::Listener(listener) = socket.owner

@@ -17,7 +17,8 @@ const ORPHAN_TIMEOUT: u64 = 102_200_000_000;
 /// The maximum number of SYN-ACK retransmissions (`net.ipv4.tcp_synack_retries`).
 const SYN_ACK_RETRIES: u32 = 5;
 
-/// ARP gives up after 3 s, which is when a SYN is retransmitted for the second time.
+/// The SYN retransmission at which an unreachable host fails `connect`. ARP gives up after 3 s,
+/// which is the time of the second retransmission.
 const ARP_FAILURE_RETRIES: u32 = 2;
 
 #[derive(Clone, Debug)]
@@ -32,7 +33,7 @@ struct TimeWait {
 /// port. Entries expire lazily, so they need no timer.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TimeWaits {
-    /// The key begins with the local port, by which `bind` searches.
+    /// The key begins with the local port, so that `bind` can look up entries by port.
     entries: BTreeMap<(u16, Tuple), TimeWait>,
     expiries: VecDeque<(u64, (u16, Tuple))>,
 }
@@ -94,8 +95,8 @@ fn give_up_time(socket: &Socket, default_timeout: u64) -> Option<u64> {
     Some(socket.sender.stalled_since?.saturating_add(timeout))
 }
 
-/// Returns true if Linux would have freed this orphaned connection, whose peer never closes. A
-/// loopback connection has no timer, so it stays in the stack.
+/// Returns true if an orphaned connection has passed its FIN_WAIT2 timeout, so that Linux would
+/// have freed it. A loopback connection has no such timer, and stays in the stack afterwards.
 pub(super) fn has_timed_out_in_fin_wait(socket: &Socket, now: u64) -> bool {
     matches!(socket.owner, Owner::Orphan { .. })
         && socket.sender.is_finished()

@@ -1,4 +1,4 @@
-//! Switches threads between syscalls, at breakpoints in their code.
+//! Uses breakpoints to switch threads at points in their code that are not syscalls.
 //!
 //! At a *yield point*, a thread that spins on memory lets other threads run and time pass (see
 //! `yielding.rs`). At a *preemption point*, it can be preempted or stalled as at a
@@ -29,10 +29,11 @@ const PAGE_SIZE: u64 = 4096;
 enum Purpose {
     Yield,
     Preempt,
-    /// A yield point that the tracer adds if threads are interleaved. It is not reported, and
-    /// every pass is a poll.
+    /// A built-in yield point, added if threads are interleaved. It is not reported to the
+    /// simulator, and every pass through it counts as a poll.
     GoSweeper,
-    /// A point that the tracer adds if steps take time, so that allocating does too.
+    /// A built-in point, added if `step_time` is set. It lets time pass in loops that do nothing
+    /// but allocate memory.
     GoCollector,
 }
 
@@ -75,7 +76,7 @@ impl Point {
     }
 }
 
-/// A point in the memory of one process. Several points can have the same address.
+/// The breakpoint for a `Point` in one process. Several breakpoints can have the same address.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Breakpoint {
     address: u64,

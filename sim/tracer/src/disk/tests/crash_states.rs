@@ -47,7 +47,7 @@ fn append_on_ext4_survives_as_prefix_with_or_without_its_size() {
     assert_eq!(all_states(&machine), tails.map(|tail| [vec![1; 500], runs(tail)].concat()).into());
 }
 
-/// Real ext4 shows each of these states but the fourth, which needs an interrupted writeback.
+/// Real ext4 shows all of these states except the fourth, which needs an interrupted writeback.
 #[test]
 fn append_on_ext4_can_be_cut_at_block_boundary() {
     let (mut machine, id) = Machine::with_synced_file(Ext4, &[1; 4040]);

@@ -18,7 +18,7 @@ struct File {
     sizes: History<u64>,
     /// A page reads as zeros beyond the file's size.
     pages: [History<Vec<u8>>; 4],
-    /// For each page, the file offset at which its unsynced data ends.
+    /// For each page, the file offset at which the page's unsynced data ends.
     data_ends: [u64; 4],
 }
 
@@ -99,7 +99,7 @@ impl Guarantees {
         }
         for (index, history) in (0..).zip(&mut file.pages) {
             if overlapping_pages(bytes).contains(&index) {
-                // A sync of a range needs the size only to make its unsynced data readable.
+                // A range sync guarantees only a size large enough to read the data that it covers.
                 let end = std::mem::take(&mut file.data_ends[index as usize]);
                 file.sizes.iter_mut().for_each(|size| *size = end.max(*size));
                 keep_last(history);
@@ -107,7 +107,7 @@ impl Guarantees {
         }
     }
 
-    /// Whether the entries of all reachable directories are allowed.
+    /// Whether POSIX allows every entry of every reachable directory in `image`.
     pub(super) fn allows_names(&self, image: &Image) -> bool {
         let reachable = image.paths();
         let mut entries = self.entries.iter().filter(|(key, _)| reachable.contains_key(&key.0));

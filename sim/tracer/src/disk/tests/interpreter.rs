@@ -1,4 +1,4 @@
-//! Performs the sequences of `file_operations.c` on the disk model, as the syscall handlers would.
+//! Runs operation sequences of `file_operations.c` on the disk model, as syscall handlers would.
 
 use super::guarantees::Guarantees;
 use crate::disk::*;
@@ -34,7 +34,7 @@ impl Interpreter {
         id
     }
 
-    /// Returns the directory entry at a path, as a change that removes it.
+    /// Returns an `Entry` change that would remove `path` from its directory.
     fn entry(&self, path: &str) -> Entry {
         let (parent, name) = path.rsplit_once('/').unwrap_or((".", path));
         let (directory, name) = (self.lookup(parent).unwrap(), name.as_bytes().to_vec());

@@ -1,5 +1,5 @@
-//! Checks the model against power losses on real ext4, which `tests/programs/long/ext4.py` has
-//! recorded. `SQUALL_EXT4_CASES` names a directory with other recordings than the stored ones.
+//! Checks the model against power losses on real ext4, recorded by `tests/programs/long/ext4.py`.
+//! Set `SQUALL_EXT4_CASES` to a directory to use its recordings instead of the stored ones.
 
 use super::interpreter::Interpreter;
 use super::{LOSSES, contents};
@@ -40,7 +40,7 @@ fn check_cases(property: impl Fn(&Case) -> bool) {
     assert!(failures.is_empty(), "{} cases fail:\n{}", failures.len(), failures.join("\n"));
 }
 
-/// Lists the paths below a directory in the order of `file_operations.c`. A directory has no id.
+/// Lists the paths below a directory in `file_operations.c` order. Only files get an inode id.
 fn list(image: &Image, directory: InodeId, prefix: &str) -> Vec<(String, Option<InodeId>)> {
     let mut paths = Vec::new();
     for (name, &id) in &image.get(directory).unwrap().entries {
@@ -214,7 +214,7 @@ fn every_outcome_has_what_posix_guarantees() {
     });
 }
 
-/// Unlike the enumerated outcomes, these include torn writes.
+/// Seeded power losses include torn writes, which the enumerated outcomes do not.
 #[test]
 fn seeded_power_losses_keep_what_posix_guarantees() {
     check_cases(|case| {
@@ -233,7 +233,7 @@ fn seeded_power_losses_keep_what_posix_guarantees() {
     });
 }
 
-/// The outcomes without tears have the sizes that real ext4 shows.
+/// Compares with the file sizes of the untorn outcomes, which are the sizes that real ext4 shows.
 #[test]
 fn torn_writes_on_ext4_leave_no_other_sizes() {
     check_cases(|Case { sequence, .. }| {
@@ -278,8 +278,8 @@ fn complete_list_of_crash_states_has_every_seeded_power_loss() {
     assert!(complete > 100, "only {complete} lists are complete");
 }
 
-/// `differences.txt` has the line number and the model's state for each case in which
-/// `unsynced = "drop"` leaves another state than ext4 did. The tests of real programs read it too.
+/// `differences.txt` lists the cases in which `unsynced = "drop"` and real ext4 disagree, each with
+/// its line number and the model's state. The tests of real programs read that file too.
 #[test]
 fn drop_leaves_the_state_of_real_ext4_except_for_listed_differences() {
     let (cases, mut differences) = (cases(), String::new());
