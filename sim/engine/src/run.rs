@@ -75,7 +75,7 @@ pub struct Outcome {
     pub chances: Vec<FaultPointStats>,
     /// The faults that were injected or skipped.
     pub strikes: Vec<Injection>,
-    /// The names of faults whose `when` never fired, and `NAME.until` for each such `until`.
+    /// The triggers that never fired: the fault's `NAME` for `when`, and `NAME.until` for `until`.
     pub unfired: Vec<String>,
     /// The names of the metrics whose bounds were not checked because there were no samples.
     pub unsampled: Vec<String>,

@@ -15,8 +15,8 @@ const DEADLINE_PROPERTIES: [&str; 5] =
     [PROGRESS.name, SERVICE.name, ROLES.name, FINAL_READS.name, SERVES];
 /// The reason codes of an `eventually` property and of a bound on a measure.
 const END_OF_RUN_REASONS: [&str; 2] = ["never", "out-of-bounds"];
-/// The deadlines that fingerprints know. This list is frozen: baselines store fingerprints, so
-/// adding or removing a name would turn known failures into new ones.
+/// The properties that fingerprints treat as deadlines. This list is frozen: baselines store
+/// fingerprints, so adding or removing a name would turn known failures into new ones.
 const FINGERPRINT_DEADLINES: [&str; 3] = [PROGRESS.name, SERVICE.name, ROLES.name];
 
 /// Returns true if a built-in check detects this violation at a deadline or at the end of the run.
@@ -25,8 +25,8 @@ pub(crate) fn is_detected_late(violation: &Violation) -> bool {
         || DEADLINE_PROPERTIES.contains(&violation.property.as_str())
 }
 
-/// Returns true if a fingerprint omits the last step of the run, because that step is unrelated to
-/// a missed deadline. The answer for a given violation never changes between releases.
+/// Returns true if fingerprints treat this violation as a missed deadline. They then omit the run's
+/// last step, which is unrelated. The answer for a given violation never changes between releases.
 #[must_use]
 pub fn is_missed_deadline(violation: &Violation) -> bool {
     FINGERPRINT_DEADLINES.contains(&violation.property.as_str())

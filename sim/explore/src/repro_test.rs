@@ -36,13 +36,13 @@ pub struct ReproTest {
     pub original: Option<FinishedRun>,
     /// One message for each part of the plan that the protocol no longer exercises.
     pub unexercised: Vec<String>,
-    /// The variants that were run because no other run shows the recorded failure.
+    /// Variants of the repro, which are run only if no other run shows the recorded failure.
     #[doc(hidden)]
     pub variants: Recheck,
 }
 
-/// The further runs that show whether a changed repro's pass is meaningful. Empty if the repro's
-/// run is the recorded one or does not pass.
+/// Extra runs that show whether a pass is meaningful when a repro's run has changed. Empty if the
+/// run matches the recorded run, or does not pass.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct ReproReruns {
@@ -52,7 +52,7 @@ pub struct ReproReruns {
     pub original: Option<FinishedRun>,
     /// See [`ReproTest::unexercised`].
     pub unexercised: Vec<String>,
-    /// The variants that were run because no other run shows the recorded failure.
+    /// Variants of the repro, which are run only if no other run shows the recorded failure.
     #[doc(hidden)]
     pub variants: Recheck,
 }
@@ -111,8 +111,8 @@ impl Executor<'_> {
         Ok(ReproTest { run, delayed_failure, original, unexercised, variants })
     }
 
-    /// Does the rest of [`Executor::test_stored_repro`] for a caller that has already run the
-    /// stored plan, with `outcome`. Calls `on_original` before the original run starts.
+    /// Like [`Executor::test_stored_repro`], for a caller that has already run the stored plan and
+    /// has its `outcome`. Calls `on_original` before the original run starts.
     ///
     /// # Errors
     /// See [`Executor`].

@@ -20,8 +20,8 @@ impl SendBuffers {
         SendBuffers { capacity, endpoints: RefCell::default(), room: RefCell::default() }
     }
 
-    /// Updates and returns the free space in an endpoint's send buffer. There is none if
-    /// `is_broken`, which means that the session has ended without its owner knowing.
+    /// Updates and returns the free space in an endpoint's send buffer. `is_broken` means that the
+    /// session has ended without the endpoint's owner knowing. The free space is then 0.
     #[cfg_attr(not(debug_assertions), inline)]
     pub(crate) fn update_room(&self, endpoint: u32, buffered: usize, is_broken: bool) -> u32 {
         debug_assert!(buffered <= self.capacity as usize, "a send buffer exceeds its capacity");

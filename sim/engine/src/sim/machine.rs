@@ -78,7 +78,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         MachineClock { now: clock.now(self.core.now), wall: clock.wall(self.core.now) }
     }
 
-    /// Returns the machine's `no_effect`.
+    /// Runs a node's machine on `input`. If that is a fault that had no effect, returns the reason.
     pub(super) fn run_machine(
         &mut self,
         id: NodeId,

@@ -404,7 +404,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Scheduled::Storm(alarm) => {
                 let before = self.core.last_event;
                 self.with_storm(|storm, sim| storm.handle_alarm(sim, alarm, sequence));
-                // Undo the count in `end_silent_step`, since alarms differ in a pinned plan.
+                // `end_silent_step` will count this alarm as a silent step. Cancel that, because a
+                // pinned plan has different alarms.
                 if self.core.last_event == before {
                     self.core.add_silent_steps(-1);
                 }

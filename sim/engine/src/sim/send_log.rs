@@ -177,7 +177,8 @@ impl Core {
         overridden
     }
 
-    /// Notes on a delivery how long it took, if links have priorities and it exceeds the latency.
+    /// Annotates a delivery with its duration, if links have priorities and the delivery took
+    /// longer than the upper bound of `network.latency`.
     pub(super) fn annotate_slow_delivery(&mut self, event: EventId, sent_at: Time) {
         let (network, took) = (&self.plan.network, self.now.since(sent_at));
         if network.priorities.is_some() && took > network.latency.upper_bound() {

@@ -30,7 +30,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             let expiry = Scheduled::StopTimeout { node: id.raw(), boot: state.boots };
             self.host.request_stop(id);
             if is_paused {
-                // The program gets SIGTERM when it resumes, and until then its timers do not fire.
+                // A paused program gets SIGTERM only when it resumes, and its timers do not fire.
+                // Schedule the stop timeout directly.
                 self.core.schedule(self.core.now + self.host.stop_timeout(id), expiry);
             } else {
                 self.arm_timer(id.index(), (processes.wake_timer)(), Span::ZERO, cause);

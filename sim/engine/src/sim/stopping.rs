@@ -10,7 +10,7 @@ use crate::base::digest::Digest;
 use crate::base::ids::{EventId, NodeId, Time};
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Takes the steps of [`run`](crate::run::run) until `event` has happened, waits until `time`,
+    /// Runs like [`run`](crate::run::run) until `event` has happened, advances the clock to `time`,
     /// and calls `visit`. If the run ends before the event, `visit` is not called.
     pub(crate) fn stop_at(
         &mut self,

@@ -106,8 +106,8 @@ impl<P: Protocol> ProtocolSubject<P> {
         })
     }
 
-    /// Runs the nodes on `host` up to the moment of `request`, and calls `visit` there, unless the
-    /// run ends earlier. Returns the last event.
+    /// Runs the nodes on `host` up to the point that `request` specifies, and calls `visit` there
+    /// unless the run has ended earlier. Returns the last event.
     ///
     /// # Errors
     /// Returns an error if the plan's configuration or operations do not belong to the protocol.
@@ -124,7 +124,7 @@ impl<P: Protocol> ProtocolSubject<P> {
             sim.set_handler_tracker(tracker.clone());
         }
         sim.stop_at(request.event, request.time, &mut |stopped| {
-            // A large dump may take longer than a handler.
+            // Suspend the handler timeout, because a large dump may exceed it.
             tracker.iter().for_each(|tracker| tracker.checks_history());
             visit(stopped);
         });

@@ -20,7 +20,7 @@ pub struct Capabilities {
     pub dynamic_properties: bool,
     /// A run can save its files and its syscall log; see [`OutputPaths`](super::OutputPaths).
     pub saves_files: bool,
-    /// The subject was written before `RunOptions::output_paths`, and expects the paths as keys of
+    /// The subject predates `RunOptions::output_paths`, and expects the paths as keys of
     /// `plan.config`.
     #[doc(hidden)]
     pub output_paths_in_config: bool,

@@ -180,15 +180,15 @@ pub trait Subject: Send + Sync {
         }
     }
 
-    /// Returns true if a run starts real programs. This is the predecessor of
-    /// [`Subject::capabilities`], whose default calls it.
+    /// Returns true if a run starts real programs. Superseded by [`Subject::capabilities`], whose
+    /// default implementation calls this method.
     #[doc(hidden)]
     fn starts_programs(&self) -> bool {
         false
     }
 
-    /// Runs a plan up to an event, and dumps its real programs or runs a command among them. A
-    /// subject that wraps another must forward this method.
+    /// Runs a plan up to an event, then dumps its real programs or runs a command in the
+    /// simulation. A subject that wraps another must forward this method.
     ///
     /// # Errors
     /// Returns an error if the nodes are not real programs, or if the request cannot be met.
@@ -202,7 +202,7 @@ pub trait Subject: Send + Sync {
         Err(no_programs_error(plan))
     }
 
-    /// Makes every change to a file a step of `plan`'s nodes, as it always is for Rust nodes.
+    /// Edits `plan` so that each file change is a separate step, as it always is for Rust nodes.
     #[doc(hidden)]
     fn enable_change_steps(&self, plan: &mut Plan) {
         if self.capabilities().external_processes {
@@ -223,7 +223,7 @@ pub trait Subject: Send + Sync {
         None
     }
 
-    /// Returns the operations that move plans, if these depend on files of the host.
+    /// Returns the interface for moving plans to another host, if plans depend on the host's files.
     #[doc(hidden)]
     fn portability(&self) -> Option<&dyn Portability> {
         None

@@ -46,7 +46,7 @@ pub struct OutputPaths {
     pub keep: Option<String>,
     /// The file that receives the syscall log.
     pub strace: Option<String>,
-    /// Where the core goes, if the run hangs or fails because a signal killed a process.
+    /// Where to write a core dump if the run hangs, or fails because a signal killed a process.
     #[serde(default)]
     pub cores: Option<DumpTarget>,
 }
@@ -184,8 +184,8 @@ pub struct RunOutput {
     /// [`DelayScript`](super::DelayScript).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub thread_delays: Vec<ThreadDelay>,
-    /// For people: the commands that open the cores in [`OutputPaths::cores`], or why none was
-    /// written for a crash.
+    /// Notes for the user: the commands that open the core dumps in [`OutputPaths::cores`], or the
+    /// reason why a crash produced no dump.
     #[serde(default)]
     pub core_notes: Vec<String>,
 }

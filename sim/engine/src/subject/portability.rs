@@ -1,4 +1,4 @@
-//! The operations that move the plans of real programs between directories and hosts.
+//! Moves the plans of real programs between directories and hosts.
 
 use super::PlanError;
 use crate::config::plan::Plan;
@@ -19,7 +19,8 @@ pub type RecordFn<'a> = dyn FnMut(&Plan) -> Result<(String, PathBuf), PlanError>
 
 #[doc(hidden)]
 pub trait Portability {
-    /// Makes a repro from the file `path` use the project on this host. Returns notes for people.
+    /// Points a repro, loaded from `path`, at the project's files on this host. Returns notes for
+    /// the user.
     fn relocate(&self, repro: ReproParts<'_>, path: &Path) -> Vec<String>;
 
     /// Returns the text of the repro in an archive.
@@ -28,7 +29,7 @@ pub trait Portability {
     /// Makes a repro use the files of an archive.
     fn use_archive(&self, repro: ReproParts<'_>, archive: &Path);
 
-    /// Calls `record`, and packs the files that its runs use. Returns a listing for people.
+    /// Calls `record`, and packs the files that its runs use. Returns a listing for the user.
     fn pack(
         &self,
         plan: &Plan,

@@ -17,9 +17,9 @@ pub struct ThreadDelay {
     pub thread_name: String,
     /// Where the thread was delayed, such as `before write` or `at main.flush`.
     pub place: String,
-    /// The number of this visit to `place` among all threads since the boot, starting at 1.
+    /// Which visit to `place` this is since the boot, counting all threads and starting at 1.
     pub nth_in_node: u64,
-    /// The number of this thread's visit to `place` since the boot, starting at 1.
+    /// Which visit to `place` this is since the boot, counting only this thread and starting at 1.
     pub nth_in_thread: u64,
     /// When the delay began, or `None` if that was before time 0.
     pub at: Option<Time>,
@@ -27,7 +27,7 @@ pub struct ThreadDelay {
     pub event: Option<EventId>,
     /// The length of a stall in nanoseconds, or `None` for a preemption, which takes no time.
     pub stall_ns: Option<u64>,
-    /// The index in the plan of the fault that stalls the thread, if the delay is not a random one.
+    /// The plan index of the fault that stalls the thread, or `None` for a random delay.
     pub fault: Option<u32>,
     /// The thread's stack, innermost frame first, if stacks were requested.
     pub stack: Vec<String>,

@@ -4,7 +4,7 @@
 use crate::script::{Script, plan, plan_for, run, run_over_streams};
 use squall_engine::subject::{ProtocolSubject, Subject};
 
-/// n1 shows the terms 1, 9 and 11 from 0, 10 and 20 ms, and sends to n2 at each change.
+/// n1 enters term 1 at 0 ms, term 9 at 10 ms and term 11 at 20 ms. It sends to n2 at each change.
 const TERMS: &str = "n1 start: role follower 1; set t 10ms; set u 20ms
     n1 timer t: role follower 9; send n2 a; send n2 b
     n1 timer u: role leader 11; send n2 b\n";

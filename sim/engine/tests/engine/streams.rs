@@ -530,7 +530,7 @@ proptest! {
     }
 }
 
-/// Runs three exchanges between n1 and n2, at 0 ms, 100 ms and 6 s, after the lines in `setting`.
+/// Runs a script of `setting` followed by three exchanges between n1 and n2, at 0, 0.1 and 6 s.
 fn run_exchanges(setting: &str) -> String {
     let script = format!(
         "set scenario.duration=10s

@@ -1,4 +1,4 @@
-//! Runs a plan of real programs for its raw output and exit code, and survives its hang.
+//! Captures the raw output and exit code of a run of real programs, and can abort a hung run.
 
 use crate::exec::threads::{lock, parallel_map};
 use std::cell::RefCell;
@@ -63,7 +63,7 @@ impl ConsoleTap {
     }
 }
 
-/// Calls `work` once for each of `jobs` threads, which include the calling one.
+/// Calls `work` once on each of `jobs` threads. The calling thread is one of them.
 pub fn run_jobs(jobs: usize, work: &(dyn Fn() + Sync)) {
     parallel_map(jobs, jobs, &|_| work());
 }

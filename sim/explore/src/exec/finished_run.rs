@@ -33,8 +33,8 @@ impl FinishedRun {
         codes.find(|code| self.plan.checks.denies(code))
     }
 
-    /// If another failure followed the failed assertion that is this run's violation, returns the
-    /// plan that allows the assertion, and so reports the next failure.
+    /// Returns a plan that allows this run's failed assertion, and so reports the next failure.
+    /// Returns `None` unless the violation is an assertion and another failure followed it.
     pub(crate) fn plan_for_next_failure(&self) -> Option<Plan> {
         let violation = self.report.outcome.violation()?;
         if violation.property != ASSERTIONS.name || self.judgement == RunVerdict::AsExpected {
@@ -48,9 +48,9 @@ impl FinishedRun {
         Some(plan)
     }
 
-    /// Computes the result of [`Self::plan_for_next_failure`] without a rerun, since allowing an
+    /// Derives the run of [`Self::plan_for_next_failure`] without executing it, since allowing an
     /// assertion changes no event. The next failure must be an assertion that `reason_of` knows.
-    /// The new violation keeps the time of the old one, which sweeps ignore.
+    /// The new violation keeps the old violation's time. Sweeps ignore that time.
     pub(crate) fn derive_next_failure(
         &self,
         reason_of: &dyn Fn(&str) -> Option<String>,

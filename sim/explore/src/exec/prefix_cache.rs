@@ -1,4 +1,4 @@
-//! Lets the runs of one thread share what they have in common.
+//! A per-thread cache that lets a run skip the prefix that it shares with an earlier run.
 //!
 //! A subject of real programs keeps its tracers here between runs, with their recorded responses
 //! and their snapshots. Runs outside a [`Scope`] always start from the beginning.
@@ -11,7 +11,7 @@ thread_local! {
     static CURRENT: RefCell<Option<PrefixCache>> = const { RefCell::new(None) };
 }
 
-/// The state that runs leave for later ones. Clones share it, and the last one frees it.
+/// The state that runs cache for later runs. Clones share it, and dropping the last clone frees it.
 #[derive(Clone, Debug, Default)]
 pub struct PrefixCache(Rc<Contents>);
 

@@ -17,7 +17,7 @@ pub use crate::compat::worker::*;
 /// The exit code of a worker whose handler did not return.
 const STUCK_EXIT_CODE: i32 = 4;
 
-/// What a stuck worker writes to stderr, since its main thread may hold the lock of stdout.
+/// The report of a stuck worker. It goes to stderr, as the main thread may hold the stdout lock.
 #[derive(Serialize, Deserialize)]
 struct StuckResponse {
     hang_report: String,

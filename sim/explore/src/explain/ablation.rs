@@ -114,8 +114,8 @@ impl Explainer<'_, '_> {
         candidates
     }
 
-    /// For real programs, tries removing each fault. This precedes the other
-    /// [removals](Self::removals), because listing those takes a run that may use up the time.
+    /// For real programs, tries removing each fault. This happens before the other
+    /// [removals](Self::removals), because listing them needs a run that may use up the time limit.
     fn try_program_faults(&mut self, scope: Scope) -> Vec<RemovalResult> {
         if scope != Scope::Whole || !self.subject.capabilities().expensive_runs {
             return Vec::new();

@@ -49,7 +49,7 @@ impl Explainer<'_, '_> {
         let total = passing.len() as u64;
         for (index, (change, plan)) in passing.into_iter().enumerate() {
             (self.progress)("comparing", index as u64, total);
-            // Real programs often run out of time earlier, so always allow one comparison.
+            // With real programs, time has often run out by now, so always allow one comparison.
             let is_owed = index == 0 && self.subject.capabilities().expensive_runs;
             if self.is_stopped() && !is_owed {
                 break;

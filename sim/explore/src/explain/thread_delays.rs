@@ -1,4 +1,4 @@
-//! Finds the preemptions and stalls of threads that a violation of real programs needs.
+//! Finds which thread preemptions and stalls are needed to cause a violation in real programs.
 //!
 //! A run draws thousands of them from a random stream, so they cannot be removed from its plan one
 //! by one as faults are. They are recorded, replayed from a list, and the list is then reduced. The
@@ -16,7 +16,7 @@ use squall_engine::subject::{DelayScript, RunOptions, RunOutput, Subject, Thread
 
 /// Maximum number of runs in a search.
 const RUNS_MAX: u64 = 400;
-/// Maximum number of chunks to split the list into. A longer list is not reported.
+/// Maximum number of chunks to split the delays into, and maximum number of delays to report.
 const CHUNKS_MAX: usize = 32;
 
 /// The preemptions and stalls that a violation needs.
@@ -32,8 +32,8 @@ pub struct NeededDelays {
     pub delays: Vec<ThreadDelay>,
     /// Whether the violation disappears if any one of the remaining delays is removed.
     pub is_minimal: bool,
-    /// The lowest cap on the remaining random stalls under which the run was seen to fail, in
-    /// nanoseconds.
+    /// The shortest length to which all remaining random stalls were cut while the run still
+    /// failed, in nanoseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shortest_stall_ns: Option<u64>,
 }
@@ -201,7 +201,8 @@ impl Search<'_, '_> {
         }
     }
 
-    /// Bisects a common limit on the stalls, to a tenth of its value or to a microsecond.
+    /// Bisects for the lowest cap on stall lengths at which the run still fails, to within 10% or
+    /// one microsecond.
     fn find_shortest_stall(&mut self) -> Option<u64> {
         let (mut passing, mut failing) = (0, self.best.iter().filter_map(|it| it.stall_ns).max()?);
         while failing - passing > (failing / 10).max(1_000) {

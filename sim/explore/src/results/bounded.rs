@@ -73,7 +73,7 @@ impl BoundedCoverage {
         let deviations = |count: u32| format_count(count.into(), noun);
         let sum = |counts: &[u64]| counts.iter().take(self.complete_below as usize).sum::<u64>();
         let mut lines = Vec::new();
-        // A shard can complete a level without a run, if all of them belong to other shards.
+        // A shard can complete a level without running anything, if other shards own all its runs.
         let is_empty = !has_all_shards && sum(&self.runs) == 0;
         if is_empty && !self.is_cut_short() {
             lines.push("other shards have all runs".to_string());

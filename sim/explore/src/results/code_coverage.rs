@@ -20,7 +20,7 @@ thread_local! {
 pub struct CodeCoverage {
     /// The source files, by their names in the compiler's own reports.
     pub files: VecMap<String, SourceFile>,
-    /// For people: which counters could not be read, and why.
+    /// Messages for the user about which counters could not be read, and why.
     pub problems: VecSet<String>,
 }
 
@@ -34,7 +34,7 @@ pub struct SourceFile {
     pub blocks: Vec<Block>,
 }
 
-/// A block of Go, or a region of LLVM.
+/// A unit of coverage: a block in Go, or a region in LLVM.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Block {

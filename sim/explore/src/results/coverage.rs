@@ -17,8 +17,8 @@ use std::fmt;
 #[doc(hidden)]
 pub use crate::compat::coverage::*;
 
-/// Begins the names of the faults with which a strategy varies the network and the disk. They do
-/// not count as faults that the scenario has requested.
+/// The name prefix of the faults that a strategy adds to vary the network and the disk. They do not
+/// count as faults that the scenario has requested.
 pub(crate) const VARIED_PREFIX: &str = "chaos-varied-";
 
 /// Coverage counters accumulated over the runs of one scenario.

@@ -1,17 +1,17 @@
-//! What an exhaustive search that only crashes nodes covered.
+//! The coverage of an exhaustive search whose only deviations are crashes.
 
 use serde::{Deserialize, Serialize};
 use squall_check::markup::{format_count, format_number};
 
-/// The crash points of a search, and those that it left out.
+/// The crash points that a search covered, and the ones that it left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CrashCoverage {
     /// The nodes that were selected, or `None` for all.
     pub nodes: Option<Vec<String>>,
-    /// For real programs, the largest number of power losses at one point.
+    /// For real programs, the maximum number of power-loss states to try at one crash point.
     pub limit: Option<u32>,
-    /// Whether the programs started before time 0, where nothing crashes.
+    /// Whether the programs started before time 0. The search injects no crashes before that time.
     pub skips_startup: bool,
     /// The crash points of the base runs, in all shards.
     pub first: CrashCounts,
@@ -23,7 +23,7 @@ pub struct CrashCoverage {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CrashCounts {
-    /// All crash points before the calm. The next four fields divide those of real programs.
+    /// All crash points before the calm. For real programs, the next four fields break this down.
     pub points: u64,
     /// The points before a change to a file or a directory.
     pub changes: u64,
@@ -33,7 +33,7 @@ pub struct CrashCounts {
     pub sends: u64,
     /// The points after a node's last step.
     pub ends: u64,
-    /// The points with more power losses than the limit, of which only a sample is tried.
+    /// The points with more power-loss states than the limit. Only a sample of the states is tried.
     pub sampled: u64,
     /// The kills to try.
     pub kills: u64,
@@ -44,7 +44,7 @@ pub struct CrashCounts {
     pub duplicates: u64,
     /// The steps that are skipped, because they are in the calm.
     pub in_calm: u64,
-    /// Whether a program has stored to a file through a shared mapping, which is no crash point.
+    /// Whether a program wrote to a file via a shared mapping. Such writes are not crash points.
     #[serde(default)]
     pub has_mapped_stores: bool,
 }

@@ -1,4 +1,4 @@
-//! Reads a line that a program has printed as level, message and fields, and finds its template.
+//! Parses a program's log line into level, message and fields, and derives its template.
 
 use serde_json::Value;
 use squall_engine::logs::Level;
@@ -57,8 +57,8 @@ impl LogLine {
         LogLine { level, message: message.to_string(), fields: fields.trim_start().to_string() }
     }
 
-    /// Returns the message without its numbers. A blank line has no template, and neither has an
-    /// indented one, which continues the line before it.
+    /// Returns the message without its numbers. Returns `None` for a blank line, and for an
+    /// indented line, which continues the previous line.
     #[must_use]
     pub fn template(&self) -> Option<String> {
         self.message.starts_with(|it: char| !it.is_whitespace()).then(|| normalize(&self.message))
@@ -151,8 +151,8 @@ pub fn normalize(message: &str) -> String {
         }
         normalized += &piece[word.len()..];
     }
-    // A caller may have cut a long message at twice this length, and the text that survived depends
-    // on how many digits its numbers had. Cutting again removes the difference.
+    // Truncate the template. A caller may already have cut the message at twice this length, and
+    // how much text survived that cut depends on the number of digits in the message.
     let mut text = normalized.split_whitespace().collect::<Vec<_>>().join(" ");
     if let Some((end, _)) = text.char_indices().nth(TEMPLATE_CHARS_MAX) {
         text.replace_range(end.., "…");

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use squall_engine::sim::{Observations, RouteStats, Stats};
 use std::cmp::Ordering;
 
-/// How many rows of each list are kept for a set of runs: the first in the order of their keys.
+/// Maximum number of rows per list for a set of runs. The rows with the smallest keys are kept.
 const MAX_ROWS: usize = 256;
 
 /// The numbers of requests by their result, as defined in [`RouteStats`].
@@ -41,13 +41,13 @@ impl RequestCounts {
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObservationTotals {
-    /// Merged routes have no median latency and no last success.
+    /// The merged rows. Merging drops a route's median latency and last success.
     pub rows: Observations,
     /// All requests of drivers and built-in clients, including those of omitted rows.
     pub load: RequestCounts,
     /// All other requests.
     pub between_services: RequestCounts,
-    /// Whether `rows` omits any.
+    /// Whether any rows were dropped from `rows` because of the size limit.
     pub is_truncated: bool,
 }
 
@@ -121,7 +121,7 @@ impl ObservationTotals {
     }
 }
 
-/// The routes of the load come first, so that they are omitted last.
+/// Sorts the routes of drivers and built-in clients first, so that truncation drops them last.
 fn route_key(route: &RouteStats) -> impl Ord {
     (!route.is_load, &route.client, &route.server, route.port, &route.route)
 }

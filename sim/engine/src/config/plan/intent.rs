@@ -62,7 +62,7 @@ pub struct OperationKind {
     pub name: String,
     /// Whether the model declares the operation read-only.
     pub is_read: bool,
-    /// Whether the scenario declares the operation. `is_read` is then false.
+    /// Whether the operation is declared in the scenario. If so, `is_read` is false.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_declared: bool,

@@ -60,7 +60,7 @@ struct BudgetFile {
     spare: Vec<String>,
 }
 
-/// Precedes the JSON of `wiped` and `spare` in the name of the reserved entry.
+/// The prefix of the reserved entry's name. `wiped` and `spare` follow it as JSON.
 const RESERVED_PREFIX: &str = "\0budget ";
 
 impl From<Budget> for BudgetFile {
@@ -195,7 +195,7 @@ impl Budget {
         }
     }
 
-    /// Like [`Budget::limit`], but never returns the reserved entry.
+    /// Like [`Budget::limit`], but decodes the reserved entry in which `wiped` may be stored.
     pub(crate) fn decoded_limit(&self, claim: BudgetCategory) -> Option<Nodes> {
         match claim {
             BudgetCategory::Wiped => self.wiped_and_spare().0,

@@ -303,7 +303,7 @@ impl Document {
         result.map_err(|error| self.locate_deserialize_error(&error, &steps))
     }
 
-    /// If `config.KEY` is a string, returns the string and a copy of the document without it.
+    /// If `config.KEY` is a string, returns its value and a copy of the document without that key.
     #[doc(hidden)]
     #[must_use]
     pub fn split_config_key(&self, key: &str) -> Option<(&str, Document)> {

@@ -16,7 +16,7 @@ enum Operator {
     Exists,
     Equal,
     NotEqual,
-    /// Compares numbers, and accepts the orderings for which the function returns true.
+    /// Compares numbers. The test passes if the function accepts the resulting `Ordering`.
     Order(fn(Ordering) -> bool),
 }
 
@@ -46,7 +46,7 @@ impl<'a> FieldTest<'a> {
     /// Returns an error message if the test is malformed.
     pub(super) fn syntax_error(&self) -> Option<String> {
         let FieldTest { name, operator, operand } = *self;
-        // As in `==5` and `=>5`.
+        // Detects mistyped operators, as in `term==5` and `term=>5`.
         let has_second_operator = operand.strip_prefix(['=', '<', '>']).is_some_and(is_number);
         if name.is_empty() {
             Some("`field` must begin with the name of a field".to_string())
@@ -59,7 +59,7 @@ impl<'a> FieldTest<'a> {
         }
     }
 
-    /// Returns true for `!=`, `<`, `<=`, `>` and `>=`. With `=`, the field may be absent.
+    /// Returns true for `!=`, `<`, `<=`, `>` and `>=`. `=` is excluded: its field may be absent.
     pub(crate) fn is_comparison(&self) -> bool {
         matches!(self.operator, Operator::NotEqual | Operator::Order(_))
     }
@@ -85,7 +85,7 @@ fn is_number(text: &str) -> bool {
 }
 
 fn compare_numbers(left: &str, right: &str) -> Option<Ordering> {
-    // An `f64` cannot tell large integers apart.
+    // Try integers first, because an `f64` cannot tell large integers apart.
     if let (Ok(left), Ok(right)) = (left.parse::<i128>(), right.parse::<i128>()) {
         return Some(left.cmp(&right));
     }

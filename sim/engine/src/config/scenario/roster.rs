@@ -264,8 +264,8 @@ impl Roster {
         self.nodes().map(|id| self.name(id)).collect()
     }
 
-    /// Returns the participant with the given name. The only node of a kind that ends in a digit
-    /// also has the name of its kind.
+    /// Returns the participant with the given name. If a kind's name ends in a digit and the kind
+    /// has only one node, the kind's name also finds that node.
     #[must_use]
     pub fn find(&self, name: &str) -> Option<NodeId> {
         self.find_by_full_name(name).or_else(|| {

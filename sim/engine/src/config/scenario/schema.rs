@@ -244,7 +244,7 @@ pub(super) fn schema_alternatives<'a>(root: &'a Value, schema: &'a Value) -> Vec
 
 /// Describes the values that a schema accepts.
 fn describe_accepted_values(root: &Value, schema: &Value) -> String {
-    // `squall describe warnings` lists these values, which would fill a screen.
+    // Omit the warning codes, which would fill a screen. `squall describe warnings` lists them.
     if matches!(schema["$ref"].as_str(), Some("#/$defs/Waiver" | "#/$defs/Denial")) {
         return "a code".to_string();
     }

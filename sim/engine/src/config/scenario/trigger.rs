@@ -101,7 +101,8 @@ impl Trigger {
         self.field.as_deref().map(FieldTest::parse)
     }
 
-    /// Checks a trigger that ends a fault. A pinned plan keeps such a trigger, but has no `bind`.
+    /// Validates an `until` trigger. It must not use a name from `bind`, because a pinned plan
+    /// keeps `until` but drops `bind`.
     pub(super) fn validate_end(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         if self.point.is_some() || self.file.is_some() {
             let key = if self.point.is_some() { "point" } else { "file" };

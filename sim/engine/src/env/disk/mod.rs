@@ -165,12 +165,12 @@ pub struct Disk {
     refuses_reads: bool,
 }
 
-/// Which earlier changes must survive a crash for a rename to survive it.
+/// A rename survives a crash only if certain earlier changes do. This selects those changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RenameOrder {
     /// The changes to the renamed file, and any rename that freed the new name.
     Causal,
-    /// Only the changes under the old name, even if no file had it. Used by revision 0.
+    /// Only the changes under the old name, whether or not that file existed. Used by revision 0.
     PerFile,
 }
 
@@ -204,7 +204,7 @@ impl Change {
         }
     }
 
-    /// Returns the name that the change would free by renaming a file or a slot in `image`.
+    /// Returns the old name if this change renames a file or a slot that exists in `image`.
     fn vacated_name(&self, image: &DiskImage) -> Option<&FileName> {
         match self {
             Change::Rename { file, to, .. } if file != to && image.get(file).is_some() => {
@@ -344,7 +344,7 @@ impl Disk {
         !self.replaced && !self.restored && !self.unreliable
     }
 
-    /// Records that a fault has changed durable data that this disk does not hold itself.
+    /// Records that a fault has damaged a real program's files, which are stored outside this disk.
     pub(crate) fn mark_unreliable(&mut self) {
         self.unreliable = true;
     }
@@ -594,8 +594,8 @@ impl Disk {
             let never_tears = matches!(choice, Unsynced::Drop | Unsynced::Reorder);
             tear.insert(file.clone(), torn && !never_tears);
         }
-        // The names that still belong to a file because its rename was lost. A later rename to such
-        // a name is lost too, or it would destroy a file that the node never replaced.
+        // The old names of files whose rename was lost. A later rename to such a name must be lost
+        // too, or it would destroy a file that the node never replaced.
         let mut occupied: Vec<FileName> = Vec::new();
         for (file, change) in performed {
             let remaining = kept.get_mut(&file).expect("every changed file was counted");

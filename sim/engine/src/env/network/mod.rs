@@ -231,7 +231,7 @@ impl Network {
         self.link_faults.iter().any(|fault| fault.kind.is_some())
     }
 
-    /// Returns the message kind that a fault filters on, if no such message has been sent.
+    /// Returns the message kind that a fault is limited to, if no message has matched it yet.
     pub(crate) fn unmatched_kind(&self, fault_index: u32) -> Option<&str> {
         let fault = self.link_faults.iter().find(|fault| fault.fault_index == fault_index)?;
         if fault.has_matched { None } else { fault.kind.as_deref() }

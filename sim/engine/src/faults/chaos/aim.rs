@@ -1,5 +1,5 @@
-//! Moves generated crashes of real programs into the gap between a write and its sync, which a
-//! random time rarely hits.
+//! Delays generated crashes of real programs so that they fall between a write and its sync. A
+//! crash at a random time rarely hits that window.
 
 use crate::base::stream::{Stream, StreamKind};
 use crate::base::units::{Ratio, Span};
@@ -7,9 +7,9 @@ use crate::config::scenario::fault::{BeforeSync, Fault, Unsynced};
 
 /// The share of crashes that wait for a sync.
 const AIMED: Ratio = Ratio::ppm(700_000);
-/// The share of aimed crashes that prefer an append across a block boundary, which is rare.
+/// Of the crashes that wait, the share that prefer a rare case: an append across a block boundary.
 const ACROSS_BLOCKS: Ratio = Ratio::ppm(500_000);
-/// The longest wait for a sync. A program that never syncs has unsynced data at any time.
+/// The longest wait for a sync. If a program never syncs, a crash at any time finds unsynced data.
 const WAIT_MAX: Span = Span::secs(1);
 /// The maximum number of syncs that a crash skips, since one commit can take several.
 const SKIPPED_SYNCS_MAX: u64 = 5;

@@ -147,7 +147,8 @@ impl<'a> Capacity<'a> {
             return Vec::new();
         }
         minority.truncate(self.total as usize);
-        // A partition with all servers on one side would block no links, or cut off spared nodes.
+        // If only spared servers would remain on the other side, halve the minority. Otherwise the
+        // partition would block no links, or would cut off the spared nodes.
         if self.has_floor
             && minority.len() > 1
             && self

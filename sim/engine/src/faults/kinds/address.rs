@@ -1,5 +1,5 @@
-//! The `address` fault: real programs restart with a new IP address, as a pod does, and their names
-//! follow after a delay.
+//! The `address` fault: real programs restart with a new IP address, as a pod does. Their DNS
+//! records are updated after a delay.
 
 use super::crash::select_group;
 use super::{ActiveFault, Extent, FaultBehaviour, FaultContext, FaultGenerator, KindSpec};
@@ -84,14 +84,14 @@ impl FaultBehaviour for Address {
 enum Stage {
     Stopping,
     Down,
-    /// The node runs with its new address, but its name has the old one.
+    /// The node runs with its new address, but its name still resolves to the old address.
     Unpublished,
     Done,
 }
 
 struct ActiveAddress {
     table: Address,
-    /// An alarm is an index into this list, and moves that node to its next stage.
+    /// Each node and its stage. An alarm's number is the index of the node that it advances.
     nodes: Vec<(NodeId, Stage)>,
 }
 
@@ -106,7 +106,7 @@ impl ActiveFault for ActiveAddress {
                 Stage::Down
             }
             Stage::Down => {
-                // Set first, so that without a delay the name changes before the node boots.
+                // Set the alarm first, so that with zero delay DNS is updated before the boot.
                 let delay = cx.effect_stream.span(self.table.dns_delay);
                 cx.set_alarm(delay, alarm);
                 cx.system.release(*node, cx.fault_index, cx.cause);

@@ -11,7 +11,7 @@ use crate::faults::storm::ResolvedTargets;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Defines the table of a fault and its `[chaos]` table. `$Kind` also names its [`Degradation`].
+/// Defines a fault's `[[faults]]` and `[chaos]` tables. `$Kind` must be a [`Degradation`] variant.
 macro_rules! buffering_fault {
     ($(#[$about:meta])* $key:ident: $Kind:ident, $(#[$chaos_about:meta])* chaos: $Chaos:ident,) => {
         on_links! {

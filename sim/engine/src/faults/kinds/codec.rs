@@ -1,4 +1,4 @@
-//! Converts between the released types of `[[faults]]` and `[chaos]` and their decoded forms,
+//! Converts the public types of `[[faults]]` and `[chaos]` to and from their decoded forms,
 //! [`FaultSpec`] and [`ChaosSpec`].
 //!
 //! The released types cannot gain fields, so the keys that were added later are lowered into a
@@ -13,10 +13,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 const SEPARATOR: char = '\0';
-/// The kind that a reserved entry names if its `chance` table is real, and not just a carrier.
+/// The `KIND` of a reserved entry whose `chance` table is a real fault, not just storage for keys.
 const CHANCE: &str = "chance";
 
-/// A `chance` table, which can carry added keys.
+/// A `chance` table, whose `points` can store the keys that the released types have no field for.
 pub(super) trait Carrier: Sized {
     /// Returns a table that enables no fault point.
     fn disabled() -> Self;
@@ -65,7 +65,7 @@ impl Carrier for ChaosChance {
     }
 }
 
-/// Stores `keys` in `chance`. `kind` is the added kind among them, or empty.
+/// Stores `keys` in the `chance` table. `kind` names the fault kind that `keys` sets, or is empty.
 pub(super) fn lower<C: Carrier, K: Default + PartialEq + Serialize>(
     chance: Option<C>,
     kind: &str,
@@ -94,7 +94,7 @@ pub(super) fn raise<C: Carrier, K: Default + DeserializeOwned>(
     (is_real.then_some(carrier), keys)
 }
 
-/// Rejects a `chance` table from a file that contains the reserved entry.
+/// Returns an error if a `chance` table that was read from a file contains a reserved entry.
 pub(super) fn reject_reserved_entry<C: Carrier>(chance: Option<&C>) -> Result<(), &'static str> {
     if chance.is_some_and(|table| table.points().iter().any(|name| name.starts_with(SEPARATOR))) {
         return Err("the name of a fault point must not begin with a NUL character");
@@ -103,18 +103,18 @@ pub(super) fn reject_reserved_entry<C: Carrier>(chance: Option<&C>) -> Result<()
 }
 
 impl Chance {
-    /// Returns true if this table is only a carrier, and another table gives the fault's kind.
+    /// Returns true if this table only stores added keys, and another table gives the fault's kind.
     pub(super) fn has_no_kind(&self) -> bool {
         self.reserved_entry().is_some_and(|(kind, _)| kind.is_empty())
     }
 
-    /// Returns the scenario key of the kind that the table stands for.
+    /// Returns the scenario key of the fault kind stored in this table: `chance` or an added kind.
     pub(super) fn kind_name(&self) -> &'static str {
         let Some((kind, _)) = self.reserved_entry() else { return CHANCE };
         Fault::ALL_KINDS.iter().find(|name| **name == kind).unwrap_or(&CHANCE)
     }
 
-    /// Returns the kind that the table stands for.
+    /// Decodes the fault kind stored in this table: `chance` or an added kind.
     pub(super) fn decode_kind(&self) -> KindSpec {
         match raise::<Chance, AddedKeys>(Some(self.clone())) {
             (Some(real), _) => KindSpec::Chance(real),
@@ -131,7 +131,7 @@ impl AddedKeys {
 }
 
 impl Chaos {
-    /// Returns the keys that have no field in this type. New code uses `spec`.
+    /// Returns the keys that have no field in this type. New code should call `spec` instead.
     #[must_use]
     #[doc(hidden)]
     pub fn added_keys(&self) -> AddedChaosKeys {
@@ -147,14 +147,14 @@ impl Chaos {
 }
 
 impl Fault {
-    /// Returns the keys that have no field in this type. New code uses `spec`.
+    /// Returns the keys that have no field in this type. New code should call `spec` instead.
     #[must_use]
     #[doc(hidden)]
     pub fn added_keys(&self) -> AddedKeys {
         self.chance.as_ref().map(Carrier::added_keys).unwrap_or_default()
     }
 
-    /// Changes the keys that have no field in this type. New code uses `edit`.
+    /// Changes the keys that have no field in this type. New code should call `edit` instead.
     #[doc(hidden)]
     pub fn edit_added_keys(&mut self, edit: &mut dyn FnMut(&mut AddedKeys)) {
         let (chance, mut keys) = raise(self.chance.take());
@@ -188,12 +188,12 @@ impl Fault {
         *self = spec.into();
     }
 
-    /// Returns the key `revision`, also of a fault that is not valid.
+    /// Returns the key `revision`. Unlike `spec`, this also works on an invalid fault.
     pub(super) fn revision_key(&self) -> Option<u32> {
         self.added_keys().revision
     }
 
-    /// Sets the key `revision`, also of a fault that is not valid.
+    /// Sets the key `revision`. Unlike `edit`, this also works on an invalid fault.
     pub(super) fn set_revision_key(&mut self, revision: Option<u32>) {
         self.edit_added_keys(&mut |keys| keys.revision = revision);
     }

@@ -86,7 +86,7 @@ impl Connection {
         roster.participants().filter(|id| *id != node).filter(is_peer).collect()
     }
 
-    /// Returns whether `drop` loses the packets for the node, and those from it.
+    /// Returns whether `drop` discards the node's `(inbound, outbound)` packets.
     #[must_use]
     pub fn dropped_directions(&self) -> (bool, bool) {
         (self.direction != Some(Direction::Outbound), self.direction != Some(Direction::Inbound))
@@ -201,8 +201,8 @@ pub struct ChaosConnection {
 }
 
 impl ChaosConnection {
-    /// Returns true if `drop_all` selects the seed. The seeds are evenly spaced, so that a short
-    /// range has both kinds of run.
+    /// Returns true if `drop_all` applies to `seed`. The selected seeds are evenly spaced, so that
+    /// even a short range of seeds has runs with and without it.
     pub(crate) fn drops_all(&self, seed: u64) -> bool {
         const MILLION: u64 = 1_000_000;
         let ppm = self.drop_all.map_or(0, |share| u64::from(share.as_ppm()));

@@ -64,7 +64,7 @@ pub struct BeforeSync {
 }
 
 impl BeforeSync {
-    /// The field that a program's view has while it begins a sync that `across_blocks` waits for.
+    /// A field in a program's view. It is set when a sync begins that matches `across_blocks`.
     #[doc(hidden)]
     pub const ACROSS_BLOCKS_FIELD: &str = "syncs across blocks";
 }

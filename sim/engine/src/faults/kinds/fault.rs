@@ -115,7 +115,7 @@ impl FaultSpec {
     }
 }
 
-/// Returns the selectors in a kind's own keys, including link endpoints.
+/// Returns the selectors in the kind-specific table of a fault, including link endpoints.
 fn own_selectors(kind: &dyn FaultBehaviour) -> Vec<&String> {
     let mut selectors = kind.selectors();
     if let TargetSpec::Links(ends) = kind.target_spec() {

@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-/// The keys that select the targets of a fault or its duration, which are shown separately.
+/// The keys for a fault's targets and duration. They are shown separately from its parameters.
 const OTHER_KEYS: [&str; 4] = ["between", "from", "to", "down"];
 
-/// Lists the parameters of a fault's table that have an effect, or returns `None` if none has.
+/// Lists the parameters in a fault's table that have an effect. Returns `None` if there are none.
 pub(super) fn describe_table(table: serde_json::Result<Value>) -> Option<String> {
     let Value::Object(table) = table.ok()? else { return None };
     let parameters = table.iter().filter(|(key, _)| !OTHER_KEYS.contains(&key.as_str()));

@@ -301,12 +301,13 @@ pub(crate) trait FaultBehaviour {
         self.ends_on_completion().then_some("it ends when it completes")
     }
 
-    /// Returns true if a fault of an added kind takes effect even if its duration is zero.
+    /// Returns true if the fault takes effect even with zero duration. Only the kinds without a
+    /// field in `Fault` override this.
     fn is_instantaneous(&self) -> bool {
         false
     }
 
-    /// Returns the fault's parameters, for the event with which it begins.
+    /// Describes the fault's parameters, for the text of its start event.
     fn magnitude(&self) -> Option<String> {
         None
     }
@@ -420,8 +421,8 @@ impl FaultContext<'_> {
         self.system.schedule(at, Alarm::GoOn { fault: self.fault_index, alarm });
     }
 
-    /// Passes the fault to the machines of real programs. If each of them gives a reason why the
-    /// fault has had no effect, the fault does not count as injected.
+    /// Passes the fault to the machines of real programs. If every machine reports that the fault
+    /// had no effect, it does not count as injected.
     pub(crate) fn notify_machines(&mut self, nodes: &[NodeId], phase: FaultPhase) {
         let mut reasons = Vec::new();
         for node in nodes.iter().filter(|node| !node.is_client()) {
@@ -462,7 +463,7 @@ impl ActiveFault for HeldNodes {
     }
 }
 
-/// The machines of real programs that implement a fault until it ends.
+/// An active fault that the machines of these nodes implement. The nodes are real programs.
 struct FaultyMachines(Vec<NodeId>);
 
 impl FaultyMachines {

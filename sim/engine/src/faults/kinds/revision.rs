@@ -1,4 +1,4 @@
-//! The `revision` key, which keeps the runs of stored plans when a kind of fault is corrected.
+//! The `revision` key, which lets stored plans run unchanged after a fault kind has been corrected.
 //!
 //! In a scenario and in memory, a fault without the key has the current revision. In the file of a
 //! plan it has revision 0, because the first releases wrote no such key.
@@ -10,21 +10,21 @@ use serde::{Deserialize, Deserializer, Serializer};
 pub(crate) const CURRENT: u32 = 1;
 
 impl FaultSpec {
-    /// Returns 0 if the fault behaves as it did in the first releases.
+    /// Returns the fault's revision. Revision 0 selects the behaviour of the first releases.
     pub(crate) fn revision(&self) -> u32 {
         self.revision.unwrap_or(CURRENT)
     }
 }
 
 impl Fault {
-    /// Returns 0 if the fault behaves as it did in the first releases.
+    /// Returns the fault's revision. Revision 0 selects the behaviour of the first releases.
     #[must_use]
     #[doc(hidden)]
     pub fn revision(&self) -> u32 {
         self.revision_key().unwrap_or(CURRENT)
     }
 
-    /// Returns true if the fault's kind behaves differently in some revision.
+    /// Returns true if the behaviour of this fault kind depends on `revision`.
     pub(crate) fn has_revisions(&self) -> bool {
         self.crash.is_some()
             || self.restart.is_some()
@@ -32,7 +32,7 @@ impl Fault {
             || self.membership.is_some()
     }
 
-    /// Rewrites the key `revision` so that it means the same under the default `new` as `old`.
+    /// Converts the key from a default of `old` to a default of `new`, keeping the same revision.
     fn change_default_revision(mut self, old: u32, new: u32) -> Fault {
         if self.has_revisions() {
             let revision = self.revision_key().unwrap_or(old);

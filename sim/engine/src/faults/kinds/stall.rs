@@ -53,7 +53,7 @@ pub struct AtSite {
 }
 
 impl AtSite {
-    /// The field that a program's view has after an event in which it stalled at a rare site.
+    /// A field in a program's view, set after an event in which a thread stalled at a rare site.
     #[doc(hidden)]
     pub const FIELD: &str = "stalls at rare";
 

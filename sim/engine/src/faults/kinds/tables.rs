@@ -3,7 +3,7 @@
 //! Each table has a released public type, and decoded types with all keys, which serde and the
 //! engine use. `codec.rs` stores the keys that were added later in the released type.
 
-/// Implements the serde and schemars traits of a released type through its file type.
+/// Implements serde and schemars traits for a public type by way of its serialized form, `$File`.
 macro_rules! through_file_type {
     ($Released:ident, $File:ident) => {
         impl Serialize for $Released {
@@ -223,8 +223,8 @@ macro_rules! fault_kinds {
             }
         }
 
-        /// A reference to the kind-specific table of a fault. A kind without a variant appears as
-        /// `Chance`, under its own [name](FaultKind::name).
+        /// A reference to the kind-specific table of a fault. A kind that has no variant here
+        /// appears as `Chance`, but [`name`](FaultKind::name) returns its real name.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum FaultKind<'a> {
             $($(#[$about])* $Kind(&'a $Kind),)+
@@ -252,8 +252,8 @@ macro_rules! fault_kinds {
                 }
             }
 
-            /// Returns the undecoded table, from which only the targets may be read. Like `chance`,
-            /// every added kind selects its targets with `nodes`.
+            /// Returns the table without decoding it. Use it only to read the targets. Added kinds
+            /// select their targets with `nodes`, as `chance` does, so this works for them too.
             fn target_table(self) -> &'a dyn FaultBehaviour {
                 match self {
                     $(FaultKind::$Kind(kind) => kind,)+
@@ -396,7 +396,7 @@ macro_rules! chaos_kinds {
                 file.into_released()
             }
 
-            /// Scales the fault kind `key`: its rate, and its duration, in percent. A rate of 0
+            /// Scales the rate and the duration of the fault kind `key` by percentages. A rate of 0
             /// disables the kind. A duration of `u32::MAX` selects the top quarter of its range.
             #[doc(hidden)]
             pub fn scale(&mut self, key: &str, rate_percent: u64, duration_percent: u32) {

@@ -1,5 +1,5 @@
-//! Finds the comparisons of triggers that cannot work. A protocol does not declare the fields of
-//! its views, so only a run can show that a field is missing or is not a number.
+//! Finds triggers whose comparison can never be evaluated. A protocol does not declare the fields
+//! of its views, so only a run can show that a field is missing or is not a number.
 
 use super::trigger::watches_fixed_nodes;
 use super::{FaultState, Storm, System};
@@ -11,7 +11,7 @@ use crate::config::scenario::fault::Trigger;
 pub(super) struct UntestedComparison {
     fault: String,
     trigger: Trigger,
-    /// The latest view of a watched node. One that has the field is preferred.
+    /// The latest view of a watched node, preferring views that have the compared field.
     example: Option<View>,
 }
 
@@ -29,7 +29,7 @@ pub(super) fn list_comparisons(faults: &[FaultState]) -> Vec<UntestedComparison>
 }
 
 impl Storm {
-    /// Removes from `untested` the comparisons that the view of `node` makes true or false.
+    /// Removes from `untested` the comparisons that can be evaluated on the view of `node`.
     pub(super) fn test_comparisons(&mut self, system: &dyn System, node: NodeId) {
         if self.untested.is_empty() {
             return;

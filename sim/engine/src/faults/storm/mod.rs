@@ -75,8 +75,8 @@ pub struct Storm {
     /// Faults that start when a given event's handler returns, as (event, fault) pairs in
     /// descending order.
     after_handler: Vec<(u64, u32)>,
-    /// Faults deferred until the run reaches a position with the same timestamp, in descending
-    /// order.
+    /// Faults whose time has come, but that wait for a later `Position` at that same time. Sorted
+    /// in descending order.
     deferred: Vec<(Position, u32)>,
     /// The events that record skipped faults.
     skips: Vec<EventId>,
@@ -323,8 +323,8 @@ impl Storm {
         }
     }
 
-    /// Returns the current position without the events for skipped faults. A pinned plan omits
-    /// those faults, so it uses this numbering.
+    /// Returns the current position, not counting the events of skipped faults. This matches the
+    /// numbering in a pinned plan, which omits those faults.
     fn position(&self, system: &dyn System) -> Position {
         (system.last_event().0 - self.skips.len() as u64, system.silent_steps())
     }
@@ -627,7 +627,7 @@ impl Storm {
         self.faults.iter().any(|state| state.active.is_some())
     }
 
-    /// Makes every fault that has not begun be skipped. Active faults end as planned.
+    /// Skips every fault that has not begun yet. Active faults end as planned.
     pub(crate) fn stop_new_faults(&mut self) {
         self.calm_start = Some(Time::ZERO);
         self.waiting.clear();

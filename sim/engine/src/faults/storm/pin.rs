@@ -117,7 +117,7 @@ impl Storm {
     }
 }
 
-/// Returns a copy of the fault without `bind` and the keys that decide when it begins.
+/// Returns a copy of the fault without its start conditions and without `bind`.
 fn without_start(fault: &FaultSpec) -> FaultSpec {
     FaultSpec {
         at: None,

@@ -72,9 +72,9 @@ pub trait System {
     /// Returns the most recent event if the previous simulation step had the same timestamp as the
     /// current step.
     fn tied_with(&self) -> Option<EventId>;
-    /// Returns the number of steps at the current time since the last event. Such a step produces
-    /// no event, as when a message joins the inbox of a paused node. Alarms are not counted, and
-    /// the default implementation has no such steps.
+    /// Returns the number of silent steps at the current time since the last event. A silent step
+    /// produces no event, as when a message joins a paused node's inbox. Alarms are not counted.
+    /// The default implementation returns 0.
     fn silent_steps(&self) -> u64 {
         0
     }
@@ -129,8 +129,8 @@ pub trait System {
     fn leave(&mut self, node: NodeId, cause: EventId);
     /// Crashes the node if it is running. `rng` decides which unsynced writes survive.
     fn crash(&mut self, node: NodeId, unsynced: Unsynced, rng: &mut Stream, cause: EventId);
-    /// Like [`System::crash`] with [`Unsynced::Random`]. A real program's disk can have any
-    /// outcome, or the one that `outcome` selects.
+    /// Like [`System::crash`] with [`Unsynced::Random`]. For a real program, `outcome` selects
+    /// which unsynced changes survive. If it is `None`, any outcome is possible.
     #[doc(hidden)]
     fn crash_randomly(
         &mut self,
@@ -142,8 +142,8 @@ pub trait System {
         let _ = outcome;
         self.crash(node, Unsynced::Random, rng, cause);
     }
-    /// Like [`System::crash`], for a fault of revision 0, in which a rename can overtake the
-    /// changes that it depends on.
+    /// Like [`System::crash`], but for a fault of revision 0: a rename can survive the crash even
+    /// if the changes that it depends on are lost.
     #[doc(hidden)]
     fn crash_revision_0(
         &mut self,

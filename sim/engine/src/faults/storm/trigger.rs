@@ -80,7 +80,7 @@ impl ArmedTrigger {
         }
     }
 
-    /// Returns the role or field value to which `changed` refers.
+    /// Returns the role or field value that the trigger's `changed` key watches.
     fn watched_value<'v>(&self, view: &'v View) -> Option<&'v str> {
         if self.trigger.role.is_some() {
             Some(view.shown_role())
@@ -89,7 +89,7 @@ impl ArmedTrigger {
         }
     }
 
-    /// Makes `changed` compare the node's next view with `view`.
+    /// Stores `view` as the baseline against which `changed` compares the node's next view.
     pub(super) fn set_baseline(&mut self, node: NodeId, view: &View) {
         let value = self.watched_value(view).unwrap_or_default();
         self.last_values.insert(node, value.to_string());
@@ -198,7 +198,7 @@ fn depends_only_on_node(trigger: &Trigger, system: &dyn System) -> bool {
         && watches_fixed_nodes(trigger, system)
 }
 
-/// Returns true if the nodes that a trigger watches do not depend on the run.
+/// Returns true if the set of nodes that a trigger watches is known before the run.
 pub(super) fn watches_fixed_nodes(trigger: &Trigger, system: &dyn System) -> bool {
     let is_fixed = |selector: &String| {
         let selector = Selector::parse(selector, system.roster(), system.roles());
@@ -364,7 +364,7 @@ impl Storm {
                 let at = system.now() + state.timing.span(delay);
                 self.schedule_fault(system, index, at);
             } else if state.has_waited && state.fault.at_site.is_some() {
-                // What the program has sent before the site must leave first.
+                // Queue the fault, so that what the program sent before it stalled goes out first.
                 let now = system.now();
                 self.schedule_fault(system, index, now);
             } else {

@@ -10,8 +10,9 @@ use crate::config::scenario::fault::{AtSite, BeforeSync, Point, Target, Trigger}
 use crate::config::scenario::target::Selector;
 
 impl Storm {
-    /// Applies `before_sync` or `at_site` to a due fault, and returns true if it must wait. A
-    /// second call ends the wait, except that an unmet `across_blocks` falls back to any sync.
+    /// Applies `before_sync` or `at_site` to a due fault, and returns true if the fault must wait.
+    /// A second call ends the wait. However, if no sync has matched `across_blocks` by then, the
+    /// fault waits again, for any sync.
     pub(super) fn waits_first(&mut self, system: &mut dyn System, index: u32) -> bool {
         let state = &mut self.faults[index as usize];
         let has_waited = std::mem::replace(&mut state.has_waited, true);
@@ -43,7 +44,8 @@ impl Storm {
         )
     }
 
-    /// Watches the nodes that the fault names, or all if it names none or selects them at random.
+    /// Makes a fault wait for a stall at a rare site on one of the nodes that it names. If it names
+    /// none, or selects them at random, a stall on any node counts.
     fn wait_for_site(&mut self, system: &mut dyn System, index: u32, wait: AtSite) -> bool {
         let state = &self.faults[index as usize];
         let mut names = Vec::new();

@@ -67,8 +67,8 @@ impl Core {
             .map(|from| self.clients.history_position_at(Time::ZERO + from))
     }
 
-    /// Warns if `convergent` held although a write was lost, or although a fault may have lost one
-    /// that was never read back.
+    /// Warns if `convergent` held although a write was lost. Also warns if the run had faults and
+    /// the last write of a key was never read back.
     fn warn_of_unconfirmed_writes(&mut self, writes: &UnconfirmedWrites, faults: &[Injection]) {
         let bounds = self.plan.measures.get(LOST_WRITES);
         let is_bounded = bounds.is_some_and(|bounds| bounds.min.or(bounds.max).is_some());

@@ -122,8 +122,9 @@ impl Core {
         }
     }
 
-    /// Appends the lists to the message of the violation, and to those of clients that may be
-    /// stuck. Nodes that stopped serving come first, and then those that clients contacted last.
+    /// Appends what each node waits for to the violation's message, and to the message for each
+    /// client that may be stuck. Nodes that stopped serving come first, then the nodes that clients
+    /// contacted last.
     fn append_waits(&mut self, mut all: Vec<(NodeId, Waits)>) {
         let contacted = self.last_contacted_nodes();
         all.retain(|(_, waits)| !waits.lines.is_empty());

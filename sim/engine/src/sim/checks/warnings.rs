@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use squall_check::Process;
 use std::borrow::Cow;
 
-/// Maximum number of distinct warnings recorded per run and reason, for those that fail a test.
+/// Maximum number of distinct test-failing warnings recorded per run and reason.
 const MAX_WARNINGS: usize = 16;
 /// Maximum number of distinct advisory warnings recorded per run and reason.
 const MAX_ADVISORY_WARNINGS: usize = 3;
@@ -39,8 +39,8 @@ impl ProtocolWarning {
         Severity::of(&self.reason) != Severity::Mistake
     }
 
-    /// Returns true if this only says what the run has not checked, and suggests no mistake. Only
-    /// files of earlier releases contain such notes.
+    /// Returns true for a note, which says what the run did not check and suggests no mistake. Only
+    /// files from earlier releases contain notes.
     #[must_use]
     pub fn is_note(&self) -> bool {
         ProtocolWarning::is_note_reason(&self.reason)
@@ -66,8 +66,8 @@ impl ProtocolWarning {
 }
 
 impl Checks {
-    /// Removes the warnings that `checks.allow` covers. Every warning that squall raises passes
-    /// through this filter, so that its producer needs none.
+    /// Removes the warnings that `checks.allow` covers. Every warning passes through this filter,
+    /// so the code that raises a warning need not check `allow`.
     #[doc(hidden)]
     pub fn remove_allowed(&self, warnings: &mut Vec<ProtocolWarning>) {
         warnings.retain(|ProtocolWarning { reason, .. }| {

@@ -9,7 +9,7 @@ use crate::sim::checks::progress::WaitingOperation;
 use crate::sim::core::Core;
 
 impl Client {
-    /// Returns the wait for the abandoned operations, with the idle time up to `now`.
+    /// Returns the wait carried over from abandoned operations, with its idle time as of `now`.
     fn abandoned_wait(&self, now: Time) -> Option<WaitingOperation> {
         let waiting = self.abandoned?;
         let idle = self.idle_since.map_or(Span::ZERO, |since| now.since(since));
@@ -31,8 +31,8 @@ impl Clients {
         })
     }
 
-    /// Removes the wait for a client's abandoned operations. A new operation continues that wait,
-    /// and a response ends it.
+    /// Removes and returns the wait carried over from a client's abandoned operations. A new
+    /// operation continues that wait, and a response ends it.
     pub(in crate::sim) fn take_abandoned(
         &mut self,
         client: u32,

@@ -50,7 +50,7 @@ struct Client {
     /// Start conditions of the remaining operations listed in the plan.
     listed: Option<VecDeque<StartCondition>>,
     lanes: Vec<Lane>,
-    /// A superset of the free lanes. Busy lanes are removed lazily, at the top of the heap.
+    /// A superset of the free lanes. A busy lane is removed once it reaches the top of the heap.
     free_lanes: BinaryHeap<Reverse<u32>>,
     /// Whether an arrival is waiting for the in-flight operation to end (`workload.one_at_a_time`).
     deferred: bool,
@@ -103,7 +103,7 @@ impl Client {
         }
     }
 
-    /// Returns the lowest lane without an operation in flight or scheduled, which may be a new one.
+    /// Returns the lowest lane with no operation in flight or scheduled. Adds a lane if necessary.
     fn first_free_lane(&mut self) -> u32 {
         while let Some(&Reverse(index)) = self.free_lanes.peek() {
             let lane = &mut self.lanes[index as usize];
@@ -152,7 +152,7 @@ pub(in crate::sim) struct CallRecord {
     /// Time at which the operation ended with any outcome, or its invocation time if it has not
     /// ended.
     pub(in crate::sim) ended_at: Time,
-    /// Whether the operation has ended. It can end at the time of its invocation.
+    /// Whether the operation has ended. `ended_at` cannot tell, as an operation may take no time.
     pub(in crate::sim) has_ended: bool,
     /// Whether the operation was invoked independently of the completion of earlier operations.
     is_open_loop: bool,

@@ -63,7 +63,7 @@ impl Core {
         self.progress.stop_recording();
     }
 
-    /// Prepares a run whose outcome has been built for the probes of the progress check. Faults
+    /// Prepares the run for the progress check's probes, after its outcome has been built. Faults
     /// that last through the calm stay active.
     pub(super) fn begin_probes(&mut self) {
         let now = self.now;

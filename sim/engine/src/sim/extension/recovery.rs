@@ -26,8 +26,8 @@ use squall_check::Generate;
 /// chance, regardless of their duration.
 const FAILURES_MIN: usize = 5;
 
-/// If this many operations after the last success are still pending when the workload ends, or if
-/// one has failed, that success no longer proves recovery.
+/// A success does not prove recovery if a later operation has failed, or if this many later
+/// operations are still pending when the workload ends.
 const RELAPSE_MIN: usize = 3;
 
 /// The first value that probes use. It is larger than any value that a workload generates, and fits
@@ -44,8 +44,8 @@ struct OperationClassSummary {
     /// Whether a workload operation succeeded after the faults ended.
     workload_succeeded: bool,
     final_read_succeeded: bool,
-    /// History indices of the workload operations that were invoked after the faults ended and
-    /// after the last one that succeeded.
+    /// History indices of the workload operations since the last success. Only operations invoked
+    /// after the faults ended are included.
     failures: Vec<usize>,
 }
 

@@ -65,7 +65,7 @@ pub(super) struct Endpoint<M> {
     /// arrived, each with its corrupted replacement, if any.
     pub(super) expected: u64,
     pub(super) arrived: BTreeMap<u64, Option<M>>,
-    /// The session whose packets for this endpoint a fault discards, or 0.
+    /// The session in which a fault discards this endpoint's inbound packets, or 0 for none.
     pub(super) dropped_session: u64,
     /// When the peer last sent a packet to this endpoint, or this one sent a segment.
     pub(super) last_packet: Time,
@@ -245,8 +245,8 @@ fn choose_session(own_latest: u64, peer_session: u64, peer_latest: u64) -> u64 {
     if peer_session > own_latest { peer_session } else { own_latest.max(peer_latest) + 1 }
 }
 
-/// Returns how many of the `buffered` segments, numbered from `first`, an acknowledgement of all
-/// segments before `next` covers.
+/// Returns how many buffered segments a cumulative acknowledgement covers. The segments are
+/// numbered from `first`, and the peer has acknowledged all before `next`.
 #[cfg_attr(not(debug_assertions), inline)]
 pub(super) fn count_acknowledged(first: u64, buffered: usize, next: u64) -> u64 {
     let count = next.saturating_sub(first);

@@ -22,7 +22,7 @@ pub(super) struct ResponseCut {
 }
 
 impl<M> Sessions<M> {
-    /// Makes an endpoint's current session lose the packets for it, those from it, or both.
+    /// Makes an endpoint's current session lose its inbound packets, its outbound packets, or both.
     fn drop_session(&mut self, endpoint: u32, (inbound, outbound): (bool, bool)) {
         let state = &self.endpoints[endpoint as usize];
         let (session, peer_endpoint) = (state.session, state.peer_endpoint);
@@ -40,7 +40,7 @@ impl<M> Sessions<M> {
         ![0, state.dropped_session, peer.dropped_session].contains(&state.session)
     }
 
-    /// Returns the endpoints of `node` with at most `limit` of `peers`, chosen by `seed`.
+    /// Uses `seed` to choose up to `limit` endpoints of `node` with an intact session to a peer.
     fn choose_endpoints(&self, node: NodeId, peers: &[NodeId], limit: u32, seed: u64) -> Vec<u32> {
         let mut chosen = self.endpoints_of(node);
         chosen
@@ -98,8 +98,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         chosen.is_empty().then(|| "no connection matches".to_string())
     }
 
-    /// Drops the session in which an endpoint is about to send if it has been idle for too long,
-    /// and resets it if a fault waits for this response.
+    /// Called before an endpoint sends. Drops its session if that has been idle for too long.
+    /// Otherwise resets the session if a `cut-response` fault is waiting for this response.
     #[cold]
     pub(super) fn intercept_send(&mut self, endpoint: u32, event: EventId) {
         if !self.sessions.is_intact(endpoint) {

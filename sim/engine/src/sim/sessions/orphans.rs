@@ -21,14 +21,14 @@ pub(super) struct Orphan<M> {
 }
 
 impl Core {
-    /// Returns false for a plan of the first releases, in which a crash loses all segments.
+    /// Returns false if the plan has a fault of revision 0. A crash then loses all segments.
     fn has_current_faults(&self) -> bool {
         self.plan.faults.iter().all(|fault| !fault.has_revisions() || fault.revision() > 0)
     }
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Returns true if the segments of a process that ends for `reason` still arrive.
+    /// Returns true if segments in flight still arrive after their sender is killed for `reason`.
     pub(super) fn keeps_orphans(&self, reason: KillReason) -> bool {
         Self::HAS_MACHINES || (reason == KillReason::Fault && self.core.has_current_faults())
     }
@@ -66,7 +66,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         while let Some(message) = self.take_next_orphan(endpoint, session) {
             let to = message.to;
             let envelope = self.messages.insert(|| message);
-            // The crash counted the message as lost.
+            // The message was counted as lost when its sender crashed, so undo that.
             self.core.stats.lost = self.core.stats.lost.saturating_sub(1);
             self.on_message_arrival(envelope, to);
         }

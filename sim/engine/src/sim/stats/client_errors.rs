@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The name of the measure. No protocol's measure has a space in its name.
 pub(super) const NAME: &str = "client errors";
-/// How many different errors are told apart.
+/// Maximum number of error kinds that are counted separately.
 const MAX_KINDS: usize = 128;
 
 /// Counts errors by their text. Texts that differ only in their digits are one kind.
@@ -16,7 +16,7 @@ const MAX_KINDS: usize = 128;
 pub struct ErrorCounts {
     /// The number of all errors.
     pub total: u64,
-    /// The kinds with the smallest keys, so that the selection is independent of run order.
+    /// At most `MAX_KINDS` kinds. The smallest keys are kept, so that run order does not matter.
     kinds: Vec<ErrorKind>,
 }
 

@@ -14,9 +14,9 @@ const NAMES: [&str; 3] = ["crashes", "lossy-crashes", "tearing-crashes"];
 pub struct CrashLosses {
     /// The number of kills and power losses.
     pub total: u64,
-    /// The number of those that lost or tore an unsynced change.
+    /// The number of crashes that lost or tore an unsynced change.
     pub lossy: u64,
-    /// The number of those that tore a write.
+    /// The number of crashes that tore a write.
     pub torn: u64,
 }
 
@@ -30,7 +30,7 @@ impl CrashLosses {
 }
 
 impl Stats {
-    /// Returns what the crashes lost, or `None` unless the run crashed real programs that write.
+    /// Returns the crash counts, or `None` if no real program that writes to its disk was crashed.
     #[must_use]
     pub fn crash_losses(&self) -> Option<CrashLosses> {
         let [total, lossy, torn] = self.measures.last_chunk()?;

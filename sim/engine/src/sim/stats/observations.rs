@@ -1,5 +1,5 @@
 //! What real programs did in a run, without interpretation. [`Stats`] cannot gain fields, so the
-//! observations are stored as JSON in the name of the only part of a measure.
+//! observations are stored in a measure with a single part, whose name holds them as JSON.
 
 use super::{MeasureStats, Stats, Tally};
 use crate::base::ids::Time;
@@ -28,8 +28,8 @@ pub struct Observations {
     pub templates: VecSet<String>,
     /// Whether `templates` has reached its limit.
     pub has_more_templates: bool,
-    /// A route, the kind of a fault that began after one of its requests, and whether that request
-    /// was still open.
+    /// Tuples of a route, the kind of a fault that began after a request to that route, and whether
+    /// such a request was still open when the fault began.
     pub routes_before_faults: VecSet<(String, String, bool)>,
 }
 
@@ -42,7 +42,7 @@ pub struct UnresolvedName {
     pub count: u64,
 }
 
-/// A failed assertion, or the failure that ended a run after one.
+/// A failed assertion, or another failure that ended the run after an assertion had failed.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObservedFailure {

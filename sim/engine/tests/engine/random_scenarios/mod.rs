@@ -117,8 +117,8 @@ fn check_scenario(
     // Skipped faults count towards the event limit. A pinned plan omits them, so its run gets
     // further before it hits the limit.
     let hit_event_limit = matches!(outcome.ending, Ending::OutOfSteps(_));
-    // A missed deadline ends a run at its next event. If that is a skipped fault, the pinned run
-    // ends at a later one.
+    // A missed deadline ends a run at the next event. If that event is a skipped fault, the pinned
+    // run lacks it and ends later.
     let ended_at_skip = outcome.violation().is_some()
         && outcome
             .strikes

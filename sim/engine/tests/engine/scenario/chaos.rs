@@ -208,7 +208,7 @@ proptest! {
             let document =
                 squall_engine::scenario::Document::parse("s.toml", &written).expect("valid TOML");
             prop_assert_eq!(document.scenario(), Ok(scenario.clone()));
-            // Only a plan may have the overlapping groups of a bridge.
+            // Drop bridge partitions: their groups overlap, which only a plan may contain.
             let is_bridge = |cut: &squall_engine::scenario::fault::Partition| {
                 cut.groups.len() == 2 && cut.groups[0].iter().any(|it| cut.groups[1].contains(it))
             };

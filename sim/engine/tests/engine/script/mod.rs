@@ -70,7 +70,7 @@ pub fn plan(script: &str, seed: u64) -> Plan {
     plan_for::<false>(script, seed)
 }
 
-/// Like [`plan`], for streams if `STREAM` is true. Only they can have faults of connections.
+/// Like [`plan`], but uses streams if `STREAM` is true. Connection faults need streams.
 pub fn plan_for<const STREAM: bool>(script: &str, seed: u64) -> Plan {
     let (text, settings) = script_to_scenario(script);
     let mut document = Document::parse_in_test("script.toml", &text, "script")

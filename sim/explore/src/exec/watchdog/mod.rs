@@ -100,7 +100,7 @@ struct WatchdogState {
 struct Diagnose(Option<Box<dyn Fn() -> String + Send>>);
 
 impl Diagnose {
-    /// A panic only costs the diagnosis, because the watchdog must still end the process.
+    /// Returns the diagnosis, or "" if it panics: the watchdog must still end the process.
     fn describe(&self) -> String {
         let Some(diagnose) = &self.0 else { return String::new() };
         catch_unwind(AssertUnwindSafe(diagnose)).unwrap_or_default()
@@ -272,7 +272,7 @@ struct CurrentRunFile {
 
 impl CurrentRunFile {
     fn new() -> CurrentRunFile {
-        // One thread may create the watchdogs of all workers, so its id would not be unique.
+        // Use a counter, not the thread id: one thread may create the watchdogs of all workers.
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         let name = format!("squall-{}-{id}.seed", std::process::id());

@@ -77,7 +77,7 @@ impl Fingerprint {
         Fingerprint::with_signature(group_signature(&violation.signature()), plan, violation, run)
     }
 
-    /// Like [`Fingerprint::from_run`], but hashes `signature` in place of that of the group.
+    /// Like [`Fingerprint::from_run`], but hashes `signature` instead of the group's signature.
     pub(crate) fn with_signature(
         signature: &str,
         plan: &Plan,

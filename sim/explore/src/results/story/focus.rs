@@ -20,7 +20,7 @@ pub(super) fn find_focus(index: &EventIndex<'_>, mentions: &[Vec<EventId>]) -> E
         if let Some(cause) = outage.as_ref().and_then(|outage| outage.find_cause(index)) {
             return cause;
         }
-        // Without a visible change, the first operation that failed shows where the system stopped.
+        // If no cause is found, the first failed operation shows where the system stopped.
         let first = outage.map(|outage| outage.first_failure);
         let witness = &first.filter(|id| index.events.contains_key(id)).unwrap_or(*witness);
         let is_stuck = index.get(*witness).kind == EventKind::Invoke;

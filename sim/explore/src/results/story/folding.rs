@@ -1,5 +1,5 @@
 //! Folds the packets of real programs into requests. Stories, `explain`, the replay and the report
-//! all decide here which events deserve a row.
+//! all use this module to decide which events get a row of their own.
 
 use super::programs::describe_program_event;
 use super::record::is_routine_effect;
@@ -14,13 +14,13 @@ use std::collections::BTreeMap;
 
 /// A program that wakes up this soon after an input is still working on that input.
 pub(super) const HANDOVER: Span = Span::millis(10);
-/// Begins the text of a segment whose bytes were sent before.
+/// The prefix of the text of a retransmitted segment.
 pub const RETRANSMITS: &str = "retransmits ";
-/// A row states the duration of a request that takes at least this long.
+/// A request's row shows its duration if the request took at least this long.
 const SLOW: Span = Span::millis(500);
 
-/// A request of a program with its result. Events cannot gain fields, so this travels as the JSON
-/// of a log record, at the event that ends the request.
+/// A program's request and its result. Events cannot gain fields, so this is stored as JSON in a
+/// log record of the event that ends the request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RequestRecord {
     /// The node that sent the request.
@@ -31,7 +31,7 @@ pub struct RequestRecord {
     pub request: String,
     /// A preview of the response, or the reason why there is none.
     pub response: String,
-    /// Whether a whole response has arrived that does not blame the server.
+    /// Whether a complete response arrived, and was not a server error.
     pub has_succeeded: bool,
     /// Whether a driver, a test or a final check sent the request.
     pub is_load: bool,
@@ -89,17 +89,17 @@ struct Entry {
     fold: Fold,
 }
 
-/// The folds and requests of a run's events.
+/// How each event of a run is displayed, and which requests end at it.
 #[derive(Debug, Default)]
 pub struct Folding {
     entries: Vec<Entry>,
     requests: VecMap<EventId, Vec<RequestRecord>>,
-    /// Whether the last message or request with each sender, recipient and text has succeeded.
+    /// For each sender, recipient and text: whether the last such message or request succeeded.
     seen: BTreeMap<(NodeId, Option<NodeId>, String), bool>,
 }
 
 impl Folding {
-    /// Adds the next event, which has its text and these log records.
+    /// Adds the next event with its log records. The event must include its text.
     pub fn add(&mut self, event: &Event, logs: &[LogRecord]) {
         let mut entry = self.build_entry(event);
         let records = logs.iter().filter(|record| record.target == RequestRecord::TARGET);
@@ -120,7 +120,7 @@ impl Folding {
             if !is_ping {
                 entry.fold = Fold::Shown;
             }
-            // The packets of a failed request show whether it has reached the server.
+            // Leave a failed request's packets unfolded: they show whether it reached the server.
             if request.has_succeeded {
                 self.fold_packets(&request, event.id);
             }
@@ -206,7 +206,7 @@ impl Folding {
         self.requests.get(&id).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the events that end the requests which an operation has caused.
+    /// Returns the end event of each request that the operation `invoked` has caused.
     pub(super) fn requests_of(&self, invoked: EventId) -> impl Iterator<Item = EventId> {
         let is_own = move |entry: &Entry| entry.origin == Origin::Operation(invoked);
         self.requests.keys().copied().filter(move |id| self.entry(*id).is_some_and(is_own))
@@ -244,8 +244,8 @@ pub fn is_output_note(note: &str) -> bool {
     note.starts_with("prints ")
 }
 
-/// Returns true if a segment has nothing that a person could read. A trace stores no more than this
-/// text about a segment.
+/// Returns true if a segment has no human-readable payload. This is judged from the segment's text,
+/// because a trace stores nothing else about it.
 fn is_transport(text: &str) -> bool {
     let text = text.strip_prefix(RETRANSMITS).unwrap_or(text);
     let after_count = text.trim_start_matches(|it: char| it.is_ascii_digit());

@@ -26,7 +26,7 @@ const VALUE_WIDTH: usize = 200;
 /// A list that is longer than this is reduced to its changed items.
 const SHORT_LIST_WIDTH: usize = 24;
 
-/// Words by which a line of start-up output stands out from the banner, in lower case.
+/// Lower-case words that mark a line of start-up output as a problem, not just part of a banner.
 const ALARMING_WORDS: [&str; 9] =
     ["error", "fail", "fatal", "panic", "corrupt", "truncat", "invalid", "discard", "torn"];
 
@@ -187,7 +187,7 @@ fn latest_logs(index: &EventIndex<'_>, id: EventId) -> Vec<String> {
     if output.is_empty() && omitted > 0 {
         logs.splice(..omitted, [format!("({omitted} earlier log records)")]);
     } else if omitted > 2 {
-        // The first line of a long message says what it is about.
+        // Keep the first line, which says what a long message is about.
         logs.splice(1..omitted, [format!("({})", format_count(omitted as u64 - 1, "more line"))]);
     }
     logs

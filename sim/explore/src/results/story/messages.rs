@@ -12,16 +12,16 @@ use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::trace::OperationRecord;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many events before a retry are searched for the set-up of its connection.
+/// How many events to search backwards from a retry for the handshake of its connection.
 const HANDSHAKE_EVENTS_MAX: usize = 24;
-/// The starts of the texts of segments without a payload.
+/// The text prefixes of segments that have no payload.
 const CONTROL_TEXTS: [&str; 4] = ["connects to port ", "accepts", "closes", "resets"];
 
 /// A message between programs that belongs to an operation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OperationMessage {
     pub(super) event: EventId,
-    /// The first delivery of the same message for the same operation, if this is a later one.
+    /// If this is a duplicate, the first delivery of the same message for the same operation.
     pub(super) repeats: Option<EventId>,
     /// Whether the message only opens or closes a connection.
     pub(super) is_control: bool,
@@ -39,7 +39,7 @@ struct Attribution<'a> {
     owners: BTreeMap<EventId, (EventId, Time)>,
     /// The event that completed each operation.
     completions: BTreeMap<EventId, EventId>,
-    /// The operations for which each content was sent, with its first delivery.
+    /// For each content, the operations that it was sent for, each with its first delivery.
     sent: BTreeMap<Content<'a>, BTreeMap<EventId, Option<EventId>>>,
     /// The nodes that have sent a payload for each operation.
     senders: BTreeSet<(EventId, NodeId)>,
@@ -184,7 +184,8 @@ impl<'a> Attribution<'a> {
         last.is_none_or(|it| self.events[&now].at.since(self.events[&it.event].at) > HANDOVER)
     }
 
-    /// Attributes a payload to an operation: its cause, or an earlier one with equal content.
+    /// Returns the operation that a payload belongs to. This is usually the operation that caused
+    /// it. For a retry, it is the pending operation that sent the same content earlier.
     fn find_owner(
         &self,
         id: EventId,

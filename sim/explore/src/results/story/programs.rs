@@ -1,4 +1,4 @@
-//! Describes the events of real programs without the timers by which squall runs them.
+//! Describes the events of real programs, hiding the internal timers that squall uses to run them.
 
 use squall_engine::event::{Event, EventKind};
 

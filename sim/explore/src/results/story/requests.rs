@@ -12,12 +12,12 @@ use squall_engine::ids::{EventId, NodeId};
 use squall_engine::sorted::VecMap;
 
 const ASSERTIONS: &str = "assertions";
-/// The properties that a program's own check violates.
+/// The properties that are violated when a program's own check fails.
 const PROPERTIES: [&str; 3] = ["drivers", "final-checks", ASSERTIONS];
 /// How many of the failed node's last output lines are searched for words.
 const LINES_MAX: usize = 12;
 const WORDS_MAX: usize = 2;
-/// How many of the latest messages with one word are considered.
+/// Maximum number of messages to consider for each word, latest first.
 const MESSAGES_MAX: usize = 40;
 /// Maximum length of the chain of causes from a request to its response.
 const CAUSES_MAX: usize = 64;
@@ -65,7 +65,8 @@ impl<'a, 'b> Requests<'a, 'b> {
         last.into_iter().flat_map(|at| self.exchange(at)).map(|message| message.id).collect()
     }
 
-    /// Returns, for each rare word that the failure quotes, the exchanges with it. Best word first.
+    /// For each rare word in the failure's text, returns the exchanges that contain the word. The
+    /// most relevant word comes first.
     pub(super) fn quoted_exchanges(&self) -> Vec<Vec<EventId>> {
         let mut mentions: VecMap<&str, Vec<usize>> =
             self.quoted_words().into_iter().map(|word| (word, Vec::new())).collect();
@@ -76,7 +77,7 @@ impl<'a, 'b> Requests<'a, 'b> {
                 }
             }
         }
-        // A word that occurs in many messages belongs to the protocol.
+        // Ignore words that occur in many messages, since they are protocol keywords.
         let rare = 1..=(self.messages.len() / 4).max(4);
         let mut mentions: Vec<(&str, Vec<usize>)> =
             mentions.into_iter().filter(|(_, found)| rare.contains(&found.len())).collect();
@@ -96,14 +97,14 @@ impl<'a, 'b> Requests<'a, 'b> {
         exchanges
     }
 
-    /// Returns the words of the node's last output, and the identifiers of the violation's message,
-    /// which include the details of an assertion.
+    /// Returns the words in the node's last output, and the identifiers in the violation's message.
+    /// That message includes the details of an assertion.
     fn quoted_words(&self) -> Vec<&'a str> {
         let EventIndex { events, violation, names, .. } = *self.index;
         let records = events.range(..=violation.event).flat_map(|(_, event)| &event.logs);
         let output = records.filter(|it| it.node == self.node && it.target == PROGRAM_OUTPUT);
         let lines = output.rev().take(LINES_MAX).map(|record| without_source(&record.message));
-        // The numbers in Python's frames and in `main.go:17` are those of source lines.
+        // Skip Python stack frames and locations like `main.go:17`: their numbers are not ids.
         let lines = lines.filter(|line| !line.trim_start().starts_with("File \""));
         let parts = lines.flat_map(str::split_whitespace).filter(|part| !is_location(part));
         let mut found: Vec<&str> = parts.flat_map(words).collect();
@@ -112,7 +113,7 @@ impl<'a, 'b> Requests<'a, 'b> {
         found
     }
 
-    /// Orders exchanges from newest to oldest, but puts the newest with a lost message first.
+    /// Orders exchanges newest first. The newest exchange with a lost message moves to the front.
     fn rank_exchanges(&self, messages: &[usize]) -> Vec<EventId> {
         let (mut first, mut rest) = (Vec::new(), Vec::new());
         for at in messages.iter().rev().take(MESSAGES_MAX) {
@@ -140,7 +141,8 @@ impl<'a, 'b> Requests<'a, 'b> {
         std::iter::once(message).chain(other).collect()
     }
 
-    /// Returns true if `message` goes to the client: the failed command, or else the first sender.
+    /// Returns true if `message` goes to the client. The client is the failed command if that is
+    /// one of the two ends. Otherwise it is the end that sent the first message.
     fn is_response(&self, message: &Message<'_>) -> bool {
         let ends = [message.from, message.to];
         if self.index.violation.property != ASSERTIONS && ends.contains(&self.node) {

@@ -32,12 +32,12 @@ const CONTEXT_MIN: usize = 5;
 const SHORT_RUN_EVENTS: u64 = 20;
 /// With at most this many faults, all are shown.
 const FEW_FAULTS: usize = 5;
-/// With at most this many declared operations, as after shrinking, all are shown.
+/// If a run has at most this many declared operations, as is common after shrinking, all are shown.
 const FEW_OPERATIONS: usize = 15;
 /// A feature is rare if at most this many events have it.
 const RARE: usize = 8;
-/// Maximum number of messages shown of an operation of real programs that went wrong, and of one
-/// that is only a witness.
+/// For real programs, the maximum number of messages shown per operation: first for an operation
+/// that went wrong, then for a mere witness.
 const OPERATION_MESSAGES_MAX: (usize, usize) = (20, 4);
 
 /// The events of a failure excerpt.
@@ -178,7 +178,7 @@ impl<'a, 'b> Selector<'a, 'b> {
         }
     }
 
-    /// Returns whether all requests that end at `id` stay on their node, if there are any.
+    /// Returns whether all requests that end at `id` are loopback, or `None` if none ends there.
     fn has_only_loopback(&self, id: EventId) -> Option<bool> {
         self.index.folding.requests(id).iter().map(|it| it.server == Some(it.client)).min()
     }
@@ -346,8 +346,8 @@ impl<'a, 'b> Selector<'a, 'b> {
         }
     }
 
-    /// Proposes the latest call of each declared operation without a model, rarest first. Such a
-    /// call can cause a failure that does not mention it.
+    /// For each declared operation that has no model, proposes its latest call, rarest operation
+    /// first. Such a call can cause a violation without being mentioned in it.
     fn propose_declared_operations(&mut self) {
         if !self.index.has_programs {
             return;
@@ -373,8 +373,8 @@ impl<'a, 'b> Selector<'a, 'b> {
         self.propose_split(Rank::Required, Rank::Telling, 3, &latest);
     }
 
-    /// Proposes the messages between real programs for the offending operation, for the latest
-    /// operations with a request that arrived twice, and for the latest witnesses.
+    /// Proposes the messages that real programs exchanged for certain operations: the offending
+    /// operation, the latest ones whose request arrived twice, and the latest witnesses.
     fn propose_operation_messages(&mut self) {
         let index = self.index;
         let mut calls: Vec<_> =
@@ -419,7 +419,8 @@ impl<'a, 'b> Selector<'a, 'b> {
         }
     }
 
-    /// Proposes the requests that a failed command or assertion names, and its node's last one.
+    /// Proposes the requests that a failed command or assertion mentions, and the last exchange of
+    /// the failed node.
     fn propose_requests(&mut self) {
         let Some(requests) = Requests::new(self.index) else { return };
         self.propose(Rank::Essential, requests.last_exchange());
@@ -633,7 +634,7 @@ impl<'a, 'b> Selector<'a, 'b> {
             new.count() > 0
         });
         self.propose_split(Rank::Context, Rank::Filler, 4, &changes);
-        // Other rules choose the boots and stack traces of programs.
+        // Ignore programs' start-up banners and stack traces here. Other rules select them.
         let mut logged = self.before_focus(|event| !event.logs.is_empty());
         logged.retain(|id| !index.has_programs || has_own_output(index, *id));
         let is_warning = |log: &LogRecord| matches!(log.level, Level::Error | Level::Warn);
@@ -665,8 +666,8 @@ fn is_retry(index: &EventIndex<'_>, message: &OperationMessage) -> bool {
     })
 }
 
-/// Chooses up to `limit` messages of an operation. Prefers those that arrived twice, and then those
-/// with a payload, latest first. One lost message stands for its retransmissions.
+/// Chooses up to `limit` messages of an operation. Prefers duplicates, then messages with a
+/// payload, latest first. A message that was lost several times is included once.
 fn choose_messages(
     index: &EventIndex<'_>,
     messages: &[OperationMessage],
@@ -679,7 +680,8 @@ fn choose_messages(
         if matches!(event.kind, EventKind::Lost { .. }) {
             return losses.insert(content(event));
         }
-        // Skip decoded requests, whose operation is known exactly, unless they are retries.
+        // Skip decoded requests unless they are retries. Their operation is known exactly, so they
+        // are proposed separately.
         let is_plain = |row| index.folding.requests(row).is_empty();
         index.message_row(message.event).is_some_and(is_plain) || is_retry(index, message)
     });

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// Defines [`Checks`], and its file type with the keys that were added after its release.
+/// Defines [`Checks`] and its serialized form `ChecksFile`, which also has the keys added later.
 macro_rules! checks_tables {
     ($(
         $(#[doc = $doc:literal])* $(#[serde $serde:tt])? $(#[schemars $schemars:tt])?
@@ -131,7 +131,7 @@ checks_tables! {
     pub allow: Vec<Waiver>,
 }
 
-/// Precedes the JSON of [`AddedChecks`] in the name of the reserved entry of `roles`.
+/// The name prefix of the reserved entry in `roles`. [`AddedChecks`] follows it as JSON.
 const RESERVED_PREFIX: &str = "\0checks ";
 
 /// The keys of `[checks]` that have no field in [`Checks`].
@@ -200,7 +200,7 @@ impl Checks {
         !self.allows(code) && self.deny().iter().any(|denial| denial.includes(code))
     }
 
-    /// Returns `roles` without the reserved entry.
+    /// Returns `roles` without the reserved entry, which stores the keys that have no field.
     #[doc(hidden)]
     pub fn role_bounds(&self) -> impl Iterator<Item = (&String, &RoleBounds)> {
         self.roles.iter().filter(|(role, _)| !role.starts_with(RESERVED_PREFIX))

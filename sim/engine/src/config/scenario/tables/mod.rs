@@ -34,7 +34,8 @@ use serde::{Deserialize, Serialize};
 use squall_check::txn::Level;
 use std::collections::BTreeMap;
 
-/// Gives a released table the schema of its file type, which has the keys that were added later.
+/// Implements `JsonSchema` for a public type by delegating to its serialized form `$File`, which
+/// also has the keys that were added after the public type was released.
 macro_rules! schema_of_file_type {
     ($Released:ident, $File:ident) => {
         impl JsonSchema for $Released {

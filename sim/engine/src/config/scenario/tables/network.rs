@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::num::NonZeroU64;
 
-/// Defines [`Network`], and its file type with the keys that were added after its release.
+/// Defines [`Network`] and its serialized form `NetworkFile`, which also has the keys added later.
 macro_rules! network_tables {
     ($($(#[doc = $doc:literal])* $(#[serde $serde:tt])? pub $field:ident: $Field:ty,)+) => {
         /// `[network]`: the behaviour of the links between nodes and clients.
@@ -86,17 +86,17 @@ network_tables! {
     pub in_flight: InFlightRule,
 }
 
-/// Precedes the nanoseconds of `idle_timeout` in the `from` of the reserved entry of `links`.
+/// Marks the reserved entry of `links`. Its `from` is this prefix, then the timeout in nanoseconds.
 const IDLE_TIMEOUT_PREFIX: &str = "\0idle_timeout ";
 
 impl Network {
-    /// Returns after how long without a packet a connection is dropped.
+    /// Returns how long a connection may be idle before it is dropped.
     #[must_use]
     pub fn idle_timeout(&self) -> Option<Span> {
         self.links.iter().rev().find_map(Link::idle_timeout)
     }
 
-    /// Sets or removes the key `idle_timeout`. Its reserved entry becomes the last of `links`.
+    /// Sets or removes `idle_timeout`, which is stored as a reserved entry at the end of `links`.
     pub fn set_idle_timeout(&mut self, timeout: Option<Span>) {
         self.links.retain(|link| link.idle_timeout().is_none());
         self.links.extend(timeout.map(|timeout| {
@@ -105,8 +105,8 @@ impl Network {
         }));
     }
 
-    /// Returns `links` without the reserved entry. A slice cannot omit an entry between two links,
-    /// so after adding a link, first move that entry with [`Network::set_idle_timeout`].
+    /// Returns `links` without the reserved entry for `idle_timeout`, which must be first or last.
+    /// After adding a link, call [`Network::set_idle_timeout`] to move that entry to the end.
     #[must_use]
     pub fn link_overrides(&self) -> &[Link] {
         match self.links.as_slice() {
@@ -115,7 +115,7 @@ impl Network {
         }
     }
 
-    /// Returns `links` without the reserved entry, wherever that is.
+    /// Returns `links` without the reserved entry for `idle_timeout`, which may be at any position.
     pub(crate) fn real_links(&self) -> impl Iterator<Item = &Link> {
         self.links.iter().filter(|link| link.idle_timeout().is_none())
     }
@@ -244,7 +244,7 @@ pub struct Link {
 }
 
 impl Link {
-    /// Returns the value of `idle_timeout` if this link is its reserved entry.
+    /// Returns `idle_timeout` if this link is the reserved entry that stores it.
     fn idle_timeout(&self) -> Option<Span> {
         let Target::One(entry) = self.from.as_ref()? else { return None };
         entry.strip_prefix(IDLE_TIMEOUT_PREFIX)?.parse().ok().map(Span::nanos)

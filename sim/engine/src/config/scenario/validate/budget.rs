@@ -16,7 +16,7 @@ impl Validator<'_> {
     pub(super) fn validate_budget(&self) -> Result<(), ScenarioError> {
         let known: Vec<&str> = self.roster.kinds().collect();
         for kind in self.scenario.budget.spared_kinds() {
-            // Shrinking may have removed a spared node from a plan.
+            // Accept any name in a plan, because shrinking may have removed the spared node.
             let is_node = self.is_plan || self.roster.find(&kind).is_some_and(|id| !id.is_client());
             if !is_node && !known.contains(&kind.as_str()) {
                 let message = format!("the cluster has no node or node kind `{kind}`");

@@ -60,7 +60,8 @@ impl Validator<'_> {
         checks.role_bounds().try_for_each(|(role, bounds)| self.validate_role_bounds(role, bounds))
     }
 
-    /// Checks that no code is both allowed and denied. A strategy may allow more in its plans.
+    /// Checks that no warning code is both allowed and denied. Plans are exempt, because a search
+    /// strategy may add codes to `allow`.
     fn validate_deny(&self) -> Result<(), ScenarioError> {
         let checks = &self.scenario.checks;
         for (index, denial) in checks.deny().into_iter().enumerate() {

@@ -81,7 +81,7 @@ struct Validator<'a> {
     scenario: &'a Scenario,
     info: &'a ProtocolInfo,
     roster: Roster,
-    /// The decoded faults. Empty until each is known to have exactly one kind.
+    /// The decoded faults. Empty until validation has checked that each fault has exactly one kind.
     faults: Vec<FaultSpec>,
     /// Whether the input is a plan, which may contain generated faults.
     is_plan: bool,

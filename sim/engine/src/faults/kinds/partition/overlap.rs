@@ -13,7 +13,7 @@ use crate::config::scenario::tree::steps;
 use crate::config::scenario::validate::TableValidator;
 use crate::faults::storm::TargetResolver;
 
-/// Returns the participants that a selector stands for, or `None` if only the run decides that.
+/// Returns the participants that a selector matches, or `None` if they are only known at run time.
 fn fixed_members(selector: Selector<'_>, roster: &Roster) -> Option<Vec<NodeId>> {
     match selector {
         Selector::Name(id) => Some(vec![id]),
@@ -72,7 +72,7 @@ pub(super) fn check_disjoint(
     Ok(())
 }
 
-/// Warns if a selector that only the run resolves has put a participant into a second group.
+/// Warns if a selector that is resolved at run time has put a participant into a second group.
 /// `sides` has the bitmask of each participant's groups.
 pub(super) fn warn_of_overlap(
     search: &mut TargetResolver<'_>,

@@ -16,7 +16,7 @@ const MAX_STEPS: usize = 6;
 /// Maximum number of participants that are named for one step.
 const MAX_NAMES: usize = 3;
 
-/// The start of the action for a timer.
+/// The prefix of an action's text when a timer fires.
 pub(super) const FIRES_TIMER: &str = "fires timer";
 
 /// The sequence of recent actions, with each action interned as an integer id.
@@ -72,8 +72,8 @@ impl CycleDetector {
     }
 
     /// Returns a description of the repeating cycle and its number of rounds. If the full sequence
-    /// has no cycle, searches again without the clients' actions. The timers of real programs are
-    /// squall's own, and are not named.
+    /// has no cycle, searches again without the clients' actions. For real programs, timer names
+    /// are omitted, because those timers are internal to squall.
     pub(super) fn describe_repeating_cycle(&self, has_programs: bool) -> Option<(String, usize)> {
         let all: Vec<u32> = self.sequence.iter().copied().collect();
         let among_nodes: Vec<u32> =

@@ -30,7 +30,7 @@ struct ProtocolQueries<'a> {
     /// Returns true if a queue entry is an in-flight message from a node, or a pending
     /// retransmission.
     is_in_flight: &'a dyn Fn(&Entry) -> bool,
-    /// Whether the nodes are real programs, whose timers are squall's own and are not named.
+    /// Whether the nodes are real programs. Their timers are internal, so timer names are omitted.
     has_programs: bool,
 }
 

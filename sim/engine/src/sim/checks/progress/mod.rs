@@ -41,7 +41,7 @@ pub(in crate::sim) struct ProgressCheck {
     last_completed_at: Time,
     /// Number of operations that each client completed in the fault-free final phase.
     completed: Vec<u64>,
-    /// The clients that ended the run unanswered, but had not yet waited for the whole limit.
+    /// The clients that were still waiting at the end of the run, but for less than the limit.
     pub(in crate::sim) suspects: Vec<Suspect>,
     failed: bool,
     /// Whether the fault-free final phase has ended and its checks have run.
@@ -83,17 +83,17 @@ pub(in crate::sim) struct WaitingOperation {
 }
 
 impl WaitingOperation {
-    /// Returns the time up to `now` that counts against the limit.
+    /// Returns how long the client has waited by `now`, excluding idle time.
     pub(in crate::sim) fn waited(self, now: Time) -> Span {
         now.since(self.since).saturating_sub(self.idle)
     }
 
-    /// Returns the wait without its part before `start`.
+    /// Returns a copy whose wait begins no earlier than `start`.
     pub(in crate::sim) fn starting_at(self, start: Time) -> WaitingOperation {
         WaitingOperation { since: self.since.max(start), ..self }
     }
 
-    /// Returns this operation with the longer of its own wait and `other`.
+    /// Returns this operation, but with the wait of `other` if that wait is longer.
     pub(in crate::sim) fn merge(self, other: Option<WaitingOperation>, now: Time) -> Self {
         match other {
             Some(other) if other.waited(now) > self.waited(now) => {

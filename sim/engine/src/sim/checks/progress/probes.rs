@@ -35,7 +35,7 @@ pub(in crate::sim) enum ProbeResult {
 }
 
 impl Core {
-    /// Returns true if the run has suspects, and no failure that takes precedence over theirs.
+    /// Returns true if some clients may be stuck, and no other failure takes precedence.
     pub(in crate::sim) fn needs_progress_probes(&self) -> bool {
         let has_precedence =
             |it: &Violation| self.extension.is_active() || it.property == PANIC.name;
