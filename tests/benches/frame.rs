@@ -74,7 +74,8 @@ impl Backend for TraceOnly {
     }
 }
 
-/// Checks that the frame after each key, and the one with its result, take less than 100 ms.
+/// Checks that two frames for each key take under 100 ms each: the immediate frame, and the frame
+/// that shows the result of the key's background work.
 fn bench_keys(session: Session<'_>) {
     const KEYS: &str = "G:50%<Enter>jkhl,.[]w{}<PgDn><Tab><Tab>z<Tab><Tab><Tab>z>><lt>toocccc\
         CC/absent<Enter>N<Esc>fmsg:Vote<Enter>GgFLj/x<Enter>L?<Esc>";

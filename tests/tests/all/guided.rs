@@ -42,7 +42,7 @@ impl SweepEnvironment for RunLog {
     }
 }
 
-/// Describes a sweep of the general scenario of a protocol.
+/// Returns the settings for a sweep of a protocol's `everything` scenario.
 fn general_sweep(protocol: &str, sets: &[&str], count: u64) -> Sweep<'static> {
     let catalogue = &*Box::leak(Box::new(squall_scenarios::catalogue()));
     let (name, text) = catalogue.scenario_text(&format!("{protocol}/everything")).expect("shipped");
@@ -199,6 +199,6 @@ fn crash_points_strategy_crashes_a_node_at_each_of_its_steps() {
     let steps: Vec<u64> = strategy.points().iter().map(|point| point.step).collect();
     assert!(steps.len() > 3 && steps.is_sorted_by(|a, b| a < b), "{steps:?}");
     assert!(strategy.points().iter().any(|point| point.skipped.is_none()));
-    // The last run has a step that the node never reaches.
+    // There is one extra run, which tries to crash at a step that the node never reaches.
     assert_eq!(log.0.into_inner().expect("no thread panicked").len(), steps.len() + 1);
 }

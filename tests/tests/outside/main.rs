@@ -10,7 +10,7 @@ mod tutorial;
 use squall_tests::workspace::{cargo_in, root};
 use std::path::Path;
 
-/// The packages for which the manifests of external crates may have a profile.
+/// The packages whose profile an external crate's manifest may override.
 const PROFILED_PACKAGES: [&str; 8] = [
     "\"*\"",
     "squall",
@@ -22,7 +22,7 @@ const PROFILED_PACKAGES: [&str; 8] = [
     "rand_chacha",
 ];
 
-/// The profile of every dependency. Cargo would build squall again for any difference.
+/// The profile that is forced on every dependency. Any difference would make Cargo rebuild squall.
 const SHARED_PROFILE: [&str; 6] = [
     "opt-level=0",
     "debug=false",

@@ -23,7 +23,7 @@ fn install_crate(release: &str, subcommand: &str) -> PathBuf {
     dir
 }
 
-/// Runs the step of each crate's workflow that has this cargo subcommand.
+/// For each release's generated crate, runs the CI workflow step that calls `cargo SUBCOMMAND`.
 fn run_workflow_step(subcommand: &str) {
     for release in RELEASES {
         let dir = install_crate(release, subcommand);

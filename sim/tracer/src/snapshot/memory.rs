@@ -12,10 +12,10 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 const PAGE: u64 = 4096;
-/// The pages that are looked up at once, and those that are copied at once.
+/// How many pages are looked up in `pagemap` at once, and how many are copied at once.
 const LOOKUP_PAGES: u64 = 8192;
 const COPY_PAGES: usize = 32;
-/// The `VmFlags` of `smaps` that `madvise` sets. Those for huge pages affect only the speed.
+/// The `VmFlags` that `madvise` sets, except the huge page flags, which affect only speed.
 const ADVICE: [(&str, i32); 3] =
     [("dc", libc::MADV_DONTFORK), ("dd", libc::MADV_DONTDUMP), ("wf", libc::MADV_WIPEONFORK)];
 /// The `VmFlags` of locked, sealed, droppable and hugetlb mappings, and of guard regions.
@@ -101,7 +101,7 @@ fn map(area: &Area, fd: Option<u64>, to: &Remote) -> Copied<()> {
     };
     let access =
         select(&[("rd", libc::PROT_READ), ("wr", libc::PROT_WRITE), ("ex", libc::PROT_EXEC)]);
-    // Map an accounted (`ac`) region writable at first, which sets that flag. It affects merging.
+    // Mapping a region writable at first restores its `ac` flag, which affects how regions merge.
     let first_access = access | select(&[("ac", libc::PROT_WRITE)]);
     let flags = libc::MAP_FIXED
         | if is_shared { libc::MAP_SHARED } else { libc::MAP_PRIVATE }
@@ -122,7 +122,7 @@ fn map(area: &Area, fd: Option<u64>, to: &Remote) -> Copied<()> {
 
 /// Copies the pages that belong to no file.
 fn copy_pages(areas: &[Area], from: &Remote, to: &Remote) -> Copied<()> {
-    // The highest bits of an entry say: present, swapped, and of a file.
+    // Bits 63, 62 and 61 of a `pagemap` entry mean present, swapped and file-backed.
     let is_private = |entry: &u64| entry >> 62 != 0 && entry >> 61 & 1 == 0;
     let pagemap = File::open(format!("/proc/{}/pagemap", from.host_tid()))?;
     let source = File::open(format!("/proc/{}/mem", from.host_tid()))?;
@@ -161,7 +161,7 @@ fn copy_boundaries(from: &Remote, to: &Remote) -> Copied<()> {
     let auxiliary = std::fs::read(format!("/proc/{}/auxv", from.host_tid()))?;
     let mut words = FIELDS.map(|number| stat[number] as u64).to_vec();
     words.insert(5, from.call(SYS_brk, &[0])?);
-    // The upper half of the last word is -1, for no new executable.
+    // The upper half of the last word is `exe_fd`, where -1 keeps the current executable.
     words.extend([to.buffer() + MAP_SIZE, auxiliary.len() as u64 | u64::MAX << 32]);
     let map = to.put(&[bytemuck::cast_slice(&words), &auxiliary[..]].concat())?;
     to.call(SYS_prctl, &[libc::PR_SET_MM as u64, libc::PR_SET_MM_MAP as u64, map, MAP_SIZE])?;

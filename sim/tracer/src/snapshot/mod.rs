@@ -56,12 +56,12 @@ pub(crate) fn refuse_if(is_present: bool, obstacle: &str) -> Copied<()> {
     if is_present { Err(obstacle.into()) } else { Ok(()) }
 }
 
-/// Maps the host's numbers for the files of a node to those for its copy.
+/// Maps the host device and inode numbers of a node's files to the numbers of their copies.
 #[derive(Default)]
 pub(crate) struct Keys {
     /// Sorted by the original's key.
     files: Vec<(FileKey, FileKey)>,
-    /// The volumes, all of whose existing files are in `files`.
+    /// The old and new device of each volume. Every file that exists on a volume is in `files`.
     pub(crate) volumes: Vec<(u64, u64)>,
     /// The old and new device of each other mount. Its inode numbers are the same in the copy.
     pub(crate) mounts: Vec<(u64, u64)>,
@@ -112,7 +112,7 @@ fn field<'t>(text: &'t str, name: &str) -> Copied<&'t str> {
     Ok(value.ok_or_else(|| Refusal(format!("the kernel does not report {name}")))?.trim())
 }
 
-/// Returns the path on a node to which a link in `/proc` leads.
+/// Reads a symbolic link in `/proc`, and returns its target as a path on the node.
 fn read_link(link: &str) -> Copied<String> {
     let path = std::fs::read_link(link)?.into_os_string().into_string();
     let path = path.map_err(|_| "a path is not UTF-8")?;

@@ -31,14 +31,14 @@ pub(crate) struct Processes {
     pub(crate) sandbox: Option<Sandbox>,
     /// The host's ids of all new threads, in the order of their creation.
     created: Vec<i32>,
-    /// The id that the copy's namespace has assigned last.
+    /// The last thread id that the copy's PID namespace has assigned.
     last_id: i32,
-    /// The finished threads.
+    /// The threads that have been copied completely.
     pub(crate) threads: Vec<(Tid, Tracee)>,
 }
 
 impl Processes {
-    /// Finds the common obstacles before anything is copied.
+    /// Checks for the common reasons to refuse a snapshot, before anything is copied.
     pub(crate) fn inspect(node: &Node) -> Copied<Processes> {
         let mut processes = Processes::default();
         let Some(init) = node.sandbox.as_ref().map(Sandbox::init_pid) else { return Ok(processes) };
@@ -147,7 +147,7 @@ impl Processes {
         let (process, clock) =
             (&node.processes[&original.pid], memory::find_clock(&original.areas)?);
         let source = Borrowed::new(&node.threads[&original.pid].tracee, clock)?;
-        // Closing a mapped file would release the locks that `descriptors` takes.
+        // Memory comes first: it opens and closes mapped files, which would release copied locks.
         memory::copy(&original.areas, &source.remote, leader)?;
         descriptors::copy(process, leader, files)?;
         attributes::copy_process(&original.status, &source.remote, leader)?;

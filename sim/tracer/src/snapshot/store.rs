@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
 
-/// The file to which each attempt to copy a node appends `copied` or its obstacle.
+/// Names a log file. Each attempt to copy a node appends `copied` or the reason why it failed.
 const LOG_VARIABLE: &str = "SQUALL_SNAPSHOT_LOG";
-/// For tests: a node is replaced by its copy after one in this many requests.
+/// For tests: if set to N, a node is replaced by its copy after a request with probability 1/N.
 const TEST_VARIABLE: &str = "SQUALL_TEST_SNAPSHOTS";
 
 pub(crate) struct Store {
@@ -79,7 +79,8 @@ impl Store {
         }
     }
 
-    /// See [`TEST_VARIABLE`]. Every fourth time, the original continues, to show that it is intact.
+    /// Copies a node at random, as [`TEST_VARIABLE`] requests. One time in four, the original
+    /// continues instead of the copy, to test that copying has left it intact.
     pub(crate) fn exercise(&mut self, node: &mut Node) {
         if self.test_interval > 0
             && self.random.below(self.test_interval) == 0

@@ -113,7 +113,7 @@ impl Binary {
             let rest = demangled.strip_prefix(name);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('('))
         };
-        // The symbol `f` of a Go assembly function is only its wrapper.
+        // Go's table takes precedence, since a Go assembly function's symbol names its wrapper.
         if addresses.is_empty() {
             self.visit_symbols(&mut |Symbol { name: symbol, address, .. }| {
                 let is_named = symbol == name || symbol.contains(identifier) && is_match(symbol);
@@ -125,8 +125,8 @@ impl Binary {
         addresses.into_iter().filter_map(|address| self.offset_of(address)).collect()
     }
 
-    /// Returns the addresses of the functions with a wanted symbol, and of their entries in the
-    /// GOT. A separate debug file is ignored, because it must not change a run.
+    /// Returns the addresses of the functions whose symbols `is_wanted` accepts, and of their GOT
+    /// entries. A separate debug file is ignored, because its presence must not change a run.
     pub(super) fn find_callees(&self, is_wanted: &dyn Fn(&str) -> bool) -> Vec<u64> {
         let mut functions = Vec::new();
         if let Ok(Some((symbols, names))) = self.elf.symbol_table() {
@@ -159,7 +159,8 @@ impl Binary {
         Some(symbols.find(|it| names.get(it.st_name as usize).ok() == Some(name))?.st_value)
     }
 
-    /// Returns a copy of `base` for each inlined call at `address`, and one for the function.
+    /// Returns a frame for each inlined call at `address`, then one for the enclosing function.
+    /// Each frame starts as a copy of `base`.
     pub(super) fn symbolise(&self, address: u64, base: &Frame) -> Vec<Frame> {
         let mut frames = self.dwarf_frames(address, base).unwrap_or_default();
         let mut outer = frames.pop().unwrap_or_else(|| base.clone());
@@ -238,7 +239,8 @@ fn read_elf(path: &str) -> Option<Elf> {
     Elf::minimal_parse(bytes.leak()).ok()
 }
 
-/// Maps a file permanently. Skips files that may be on a node's disk, whose blocks it would pin.
+/// Maps a file permanently. Skips files that may be on a node's disk, because the mapping would
+/// keep their blocks allocated.
 #[expect(unsafe_code, reason = "the mapping is never removed, and no node can write to the file")]
 fn map_host_file(file: &std::fs::File) -> Option<&'static [u8]> {
     let mount = rustix::fs::fstatfs(file).ok()?;

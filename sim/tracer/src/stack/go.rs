@@ -16,7 +16,7 @@ const FORMATS: [([u8; 8], usize); 2] = [
 ];
 /// The sections that can contain the table, depending on the linker and the build mode.
 const SECTIONS: [&str; 3] = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro"];
-/// The unit of the lengths in the table.
+/// The unit of the code lengths in the table, in bytes.
 const QUANTUM: u8 = size_of::<CodeUnit>() as u8;
 
 // The offsets of the header's fields. All but the first hold the offset of a part of the table.
@@ -34,12 +34,12 @@ const PC_TO_FILE: usize = 20;
 const PC_TO_LINE: usize = 24;
 const PC_TABLE_COUNT: usize = 28;
 const UNIT: usize = 32;
-/// From Go 1.20, the entry ends with the offsets of more tables, and then with those of its data.
+/// From Go 1.20, a function's entry ends with its `pcdata` offsets, then its `funcdata` offsets.
 const PC_TABLES: usize = 44;
 const INLINING_TABLE: usize = 2;
 const INLINING_DATA: usize = 3;
 const INLINED_CALLS_MAX: usize = 32;
-/// The index of the word of `runtime.moduledata` that has the base address of functions' data.
+/// The word index in `runtime.moduledata` of the base address for `funcdata` offsets.
 const MODULE_DATA_BASE: usize = 40;
 
 // The flags of a function.
@@ -68,7 +68,7 @@ impl GoTable {
         let locate = |(magic, flags): ([u8; 8], usize)| Some((&data[find(data, &magic)?..], flags));
         let (data, flags_offset) = FORMATS.into_iter().find_map(locate)?;
         let mut table = GoTable { data, flags_offset, text: 0 };
-        // This function locates the Go code, which an external linker puts after C code.
+        // An external linker puts Go code after C code. Find its start from the bytes of `osyield`.
         let osyield = table.entry_of("runtime.osyield")? as usize;
         let (address, code) = section(elf, ".text")?;
         table.text = address.checked_add(find(code.get(osyield..)?, &GO_OSYIELD)? as u64)?;
@@ -148,13 +148,13 @@ impl GoFunction<'_> {
         self.table.string(NAMES, self.field(NAME)?)
     }
 
-    /// Whether the function begins a stack. `runtime.mcall` leaves its caller's goroutine, which
-    /// may then continue on another thread.
+    /// Whether unwinding stops at this function. It stops at `runtime.mcall`, because the calling
+    /// goroutine may already be running on another thread.
     pub(super) fn is_outermost(self) -> bool {
         self.has_flag(TOP_FRAME) || self.name() == Some("runtime.mcall")
     }
 
-    /// Returns the bytes that the function has taken from the stack, unless it switches stacks.
+    /// Returns the function's frame size at `address`, or `None` if the function switches stacks.
     pub(super) fn frame_size(self, address: u64) -> Option<u64> {
         if self.has_flag(WRITES_SP) { None } else { self.value(PC_TO_SP, address).map(u64::from) }
     }
@@ -166,8 +166,9 @@ impl GoFunction<'_> {
         Some(SourceLine { path, line: self.value(PC_TO_LINE, address)? })
     }
 
-    /// Returns a copy of `base` for each call that is inlined at `address`, and an address on the
-    /// line of the outermost one. Returns `None` if the program has another layout than Go 1.20.
+    /// Returns a frame for each inlined call at `address`, and the address of the outermost call
+    /// site. Each frame starts as a copy of `base`. Returns `None` unless the table has the layout
+    /// of Go 1.20.
     pub(super) fn inlined_calls(
         self,
         binary: &Binary,

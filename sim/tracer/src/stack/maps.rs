@@ -51,7 +51,7 @@ impl Mapping {
         self.range.contains(&address).then_some(address)
     }
 
-    /// Whether the mapping has a file that a debugger could open, unlike shared memory.
+    /// Whether the mapping is backed by a file that a debugger could open. Shared memory is not.
     pub(crate) fn has_file(&self) -> bool {
         let is_memory = self.path.starts_with("/dev/") || self.path.ends_with(" (deleted)");
         self.path.starts_with('/') && !(self.is_shared && is_memory)

@@ -68,7 +68,7 @@ impl ProcessCode {
         &self.mappings
     }
 
-    /// Returns a function's name and the path for each source file of a Go program.
+    /// Lists the source files of a Go program, as pairs of a function in the file and its path.
     pub(crate) fn go_files(&self) -> Vec<(String, String)> {
         let mut files = Vec::new();
         for binary in self.mappings.iter().filter_map(|it| Binary::load(self.host_pid, it)) {
@@ -135,8 +135,8 @@ impl ProcessCode {
         found
     }
 
-    /// Returns the addresses of a Go function. Unlike [`ProcessCode::find_function`], this does not
-    /// search the symbols of other programs.
+    /// Returns the addresses of a Go function. Unlike [`ProcessCode::find_function`], this searches
+    /// only Go's function table, and no ELF symbols.
     pub(crate) fn find_go_function(&self, name: &str) -> Vec<u64> {
         let find = |mapping: &Mapping| {
             let binary = Binary::load(self.host_pid, mapping)?;
@@ -154,7 +154,7 @@ impl ProcessCode {
                 frame.function = Some("[reading the clock]".to_string());
             }
         }
-        // A return address can belong to the next line, or to the next function.
+        // Look up the byte before a return address, which may be in the next line or function.
         match self.binary_at(address.wrapping_sub(is_after_call.into())) {
             Some((binary, address)) => binary.symbolise(address, &frame),
             None => vec![frame],

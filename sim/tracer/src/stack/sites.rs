@@ -10,10 +10,10 @@ const PAGE_SIZE: u64 = 4096;
 const FRAMES_MAX: usize = 24;
 /// A frame further than this many bytes from the stack pointer may be on another stack.
 const DISTANCE_MAX: u64 = 32 * 1024;
-/// The most stacks in one [`KnownStacks`], since recursion can produce any number.
+/// The maximum size of a [`KnownStacks`]. Recursion can produce any number of distinct stacks.
 const STACKS_MAX: usize = 256;
 
-/// The stacks with which one process has made one kind of syscall.
+/// The distinct call stacks from which one process has made one kind of syscall.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KnownStacks(Vec<KnownStack>);
 
@@ -52,7 +52,7 @@ impl KnownStacks {
         let (mut cursor, mut link, mut slots) = (top, None, Vec::new());
         while slots.len() < FRAMES_MAX
             && let Some(caller) = cursor.caller(&code, tracee)
-            // JIT code has no file, and no reliable frame pointer.
+            // Stop at JIT code, which has no file and no reliable frame pointer.
             && code.mapping_at(caller.pc()).is_some_and(|mapping| mapping.has_file())
         {
             cursor = caller;

@@ -1,4 +1,5 @@
-//! Finds the synchronisation sites of an executable or a library.
+//! Finds the synchronisation sites of an executable or a library: atomic instructions, spin hints,
+//! and calls of functions such as mutex or channel operations.
 //!
 //! A breakpoint in data would corrupt the program, so only the functions in Go's function table or
 //! in `.eh_frame` are searched, and only if all of their bytes are instructions.
@@ -10,7 +11,7 @@ use crate::arch::{can_have_breakpoint, decode_operations};
 use addr2line::gimli::{BaseAddresses, CieOrFde, EhFrame, LittleEndian, UnwindSection};
 use std::ops::Range;
 
-/// The beginnings of the names of the Go functions whose calls are sites.
+/// A call of a Go function is a site if the function's name has one of these prefixes.
 const GO_CALLEES: [&str; 9] = [
     "runtime.chansend",
     "runtime.chanrecv",
@@ -22,7 +23,8 @@ const GO_CALLEES: [&str; 9] = [
     "time.Sleep",
     "internal/poll.(*FD).",
 ];
-/// The Go packages without sites. In FIPS mode, `crypto` verifies a hash of its own code.
+/// The Go packages that are not searched for sites. A breakpoint in `crypto` would break FIPS mode,
+/// in which that package verifies a hash of its own code.
 const GO_EXCLUDED: [&str; 10] = [
     "runtime.",
     "runtime/",
@@ -35,8 +37,8 @@ const GO_EXCLUDED: [&str; 10] = [
     "log.",
     "sync.",
 ];
-/// The parts of the symbols of C and Rust whose calls are sites. Unoptimised Rust inlines nothing.
-/// On Arm, compilers call a helper for each atomic operation.
+/// A call of a C or Rust function is a site if its symbol contains one of these strings. Atomic
+/// operations are calls in unoptimised Rust, and on Arm, where compilers use helper functions.
 const NATIVE_CALLEES: [&str; 6] =
     ["__aarch64_", "pthread_", "sem_post", "sem_wait", "3std4sync", "4sync6atomic"];
 
@@ -49,7 +51,7 @@ pub(crate) struct Operation {
     pub(crate) kind: OperationKind,
 }
 
-/// The address in a call or a jump is that of its target, or of the GOT entry with the target.
+/// `Call` and `Jump` hold the target's address, or the address of the target's GOT entry.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum OperationKind {
     Atomic,
@@ -66,15 +68,15 @@ pub(crate) struct SyncSite {
     pub(crate) is_poll: bool,
 }
 
-/// What to search in a file.
+/// The functions to search in a file, and the calls to look for.
 #[derive(Default)]
 struct Targets {
     functions: Vec<Range<u64>>,
-    /// The sorted addresses whose calls are sites.
+    /// The sorted addresses of the functions for which every call is a site.
     callees: Vec<u64>,
-    /// The callees that return at once if they would have to wait.
+    /// The callees that never block: channel operations in a `select` with a `default`.
     polls: Vec<u64>,
-    /// The callees that start or wake a goroutine, after which there is a second site.
+    /// The callees that start or wake a goroutine. The instruction after such a call is a site too.
     wakers: Vec<u64>,
 }
 

@@ -1,5 +1,5 @@
-//! Computes the registers of a frame's caller: from Go's function table, from `.eh_frame`,
-//! or else from the frame pointer.
+//! Computes the registers of a frame's caller. Go's function table is tried first, then
+//! `.eh_frame`, then the frame pointer.
 
 use super::ProcessCode;
 use super::binary::{Binary, Slice};
@@ -81,7 +81,7 @@ impl Cursor {
     fn return_from_leaf(mut self, tracee: &Tracee) -> Option<Cursor> {
         let Some(link) = self.link() else { return self.pop(tracee, self.sp()) };
         self.registers[PC] = link;
-        // A call has overwritten the link register.
+        // The link register is valid only if this frame has not made a call, which overwrites it.
         (!self.is_after_call).then_some(Cursor { slot: None, is_after_call: true, ..self })
     }
 
@@ -134,7 +134,7 @@ impl Cursor {
     fn step_with_eh_frame(&self, binary: &Binary, address: u64, tracee: &Tracee) -> Option<Step> {
         let (start, data) = binary.section(".eh_frame")?;
         let mut frames: EhFrame<Slice> = EhFrame::new(data, LittleEndian);
-        // This only adds the rule for signed return addresses.
+        // Harmless on x86-64: this vendor only adds the rule for signed return addresses.
         frames.set_vendor(Vendor::AArch64);
         let mut bases = BaseAddresses::default().set_eh_frame(start);
         let mut index = None;
@@ -152,7 +152,7 @@ impl Cursor {
         let row =
             entry.ok()?.unwind_info_for_address(&frames, &bases, &mut context, address).ok()?;
         let value = |register: Register| self.registers.get(usize::from(register.0)).copied();
-        // Functions that need an expression, because they realign the stack, keep a frame pointer.
+        // A function that realigns the stack has a CFA expression. Use its frame pointer instead.
         let CfaRule::RegisterAndOffset { register, offset } = *row.cfa() else { return None };
         let cfa = value(register)?.wrapping_add_signed(offset);
         let column = LINK.unwrap_or(PC);

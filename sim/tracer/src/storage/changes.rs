@@ -36,7 +36,8 @@ impl Storage {
 
     pub(crate) fn record_link(&mut self, name: &Name, file: &OpenFile) -> Result<()> {
         let id = self.id(file.key());
-        // The model has freed an unnamed file whose only descriptor was in transit on a socket.
+        // The model frees an unnamed file if its only descriptor is in transit on a socket. In that
+        // case, add the file again.
         if self.model_for(file.stat.st_dev).is_some_and(|model| model.image().get(id).is_none()) {
             self.add_inode(file, false)?;
         }
@@ -137,7 +138,7 @@ impl Storage {
         }
     }
 
-    /// Records that a file has grown to at least `size` bytes, and has got blocks for `reserved`.
+    /// Records that a file has grown to at least `size` bytes, and that `reserved` is preallocated.
     pub(crate) fn record_extension(&mut self, key: FileKey, size: u64, reserved: Range<u64>) {
         let id = self.touch(key);
         if let Some(model) = self.model_for(key.device) {
@@ -177,7 +178,7 @@ impl Storage {
         self.unopened.extend(self.awaiting_close.get(&key));
     }
 
-    /// Returns the files that await a close and that a program has had open.
+    /// Returns the files in `awaiting_close`, except those that were only truncated by path.
     pub(crate) fn opened_files_awaiting_close(&self) -> Vec<FileKey> {
         // The host's inode numbers must not decide the order.
         let files = self.awaiting_close.iter().filter(|(_, id)| !self.unopened.contains(id));
@@ -204,9 +205,9 @@ impl Storage {
         }
     }
 
-    /// Prepares to close the tracer's descriptors of a file whose last name is being removed, which
-    /// would prevent the file's space from being freed. A mapped file is tracked until it is
-    /// closed, because a power loss can undo the removal.
+    /// If a file's last name is being removed, drops the descriptor in its reservation, so that its
+    /// space can be freed. A mapped file stays tracked until it is closed, because a power loss can
+    /// undo the removal.
     fn release_if_last_name(&mut self, file: &OpenFile) {
         let key = file.key();
         if file.stat.st_nlink <= 1 {

@@ -13,9 +13,9 @@ use std::path::{Path, PathBuf};
 
 /// The copies of the files in a node's volumes.
 pub(crate) struct TreeCopy {
-    /// The path of the copy of each file that is not a directory.
+    /// For each file other than a directory: the original's key, and the path of the copy.
     paths: Vec<(FileKey, PathBuf)>,
-    /// The order of a tmpfs directory, which depends on the kernel's version.
+    /// Whether tmpfs lists a directory's newest entry first. This depends on the kernel version.
     lists_newest_first: bool,
     disk: PathBuf,
     memory: PathBuf,
@@ -66,11 +66,12 @@ impl TreeCopy {
         self.complete(from, &stat, to, keys)
     }
 
-    /// Copies a file's entries, if any, before its attributes, which entries would inherit.
+    /// Copies a directory's entries, and then the attributes of any kind of file. In the opposite
+    /// order, the entries would inherit the directory's attributes.
     fn complete(&mut self, from: &Path, stat: &Stat, to: &Path, keys: &mut Keys) -> Copied<()> {
         let (kind, new) = (FileType::from_raw_mode(stat.st_mode), fs::lstat(to)?);
         keys.insert(FileKey::of(stat), FileKey::of(&new));
-        // The size of a tmpfs directory grows with its entries.
+        // A tmpfs directory grows with its entries, so equal sizes mean that `from` is empty.
         if kind == FileType::Directory && stat.st_size != new.st_size {
             let mut names = list(from)?;
             if self.lists_newest_first {
@@ -109,7 +110,7 @@ fn copy_contents(from: &Path, stat: &Stat, to: &Path) -> Copied<()> {
     read_data(&File::open(from)?.into(), 0..u64::MAX, |offset, bytes| {
         is_complete &= file.write_all_at(bytes, offset).is_ok();
     })?;
-    // Preallocated pages look like holes, so only a file without other holes can be copied.
+    // Preallocated pages look like holes, so they can be restored only if there are no real holes.
     let allocated = stat.st_blocks as u64 * 512;
     if fs::fstat(&file)?.st_blocks < stat.st_blocks && allocated >= size {
         fs::fallocate(&file, FallocateFlags::KEEP_SIZE, 0, allocated)?;

@@ -49,8 +49,9 @@ fn find(
     Ok(())
 }
 
-/// Returns the ranges of a file that damage can start in: `offset`, or else each page up to its
-/// last byte that is not zero. Damage to unused preallocated space would rarely matter.
+/// Returns the ranges of a file in which damage can start: the byte at `offset` if that is given,
+/// and otherwise each page up to its last non-zero byte. Trailing zeros are skipped, because damage
+/// to unused preallocated space would rarely matter.
 fn targets(file: &OpenFile, offset: Option<u64>) -> Result<Vec<Range<u64>>> {
     let mut ranges = Vec::new();
     if let Some(offset) = offset {
@@ -85,8 +86,8 @@ fn choose_offset(ranges: &[Range<u64>], random: &mut Random) -> u64 {
 }
 
 impl Storage {
-    /// Damages one of the files that match. Returns a description of the damage, or `None` if no
-    /// file that it would change matches. A relative pattern applies in each of `directories`.
+    /// Damages one file that matches the pattern, and describes the damage. Returns `None` if no
+    /// matching file would change. A relative pattern applies in each of `directories`.
     pub(crate) fn damage(
         &mut self,
         damage: &Damage,

@@ -24,7 +24,7 @@ const FIRST_OTHER_MINOR: u32 = 21;
 const IMAGE_MINOR: u32 = 19;
 /// The major device number of a container's mounts, whose minor numbers are their indices.
 const MOUNT_MAJOR: u32 = 253;
-/// A node may use one in this many of the tracer's descriptors for [`Storage::pin`].
+/// [`Storage::pin`] may use `1 / PINNED_SHARE` of the tracer's descriptor limit for each table.
 const PINNED_SHARE: u64 = 16;
 
 #[derive(Clone, Copy)]
@@ -41,21 +41,21 @@ struct Device {
     is_persistent: bool,
 }
 
-/// The identities of the files on some devices.
+/// The virtual inode numbers and timestamps of the files on a set of devices.
 #[derive(Default)]
 pub(crate) struct FileTable {
     files: BTreeMap<FileKey, Identity>,
     /// The next sequential inode number of each device. The counters are separate, so that
     /// observing host files does not affect the numbers of the node's own files.
     next_numbers: BTreeMap<u64, u64>,
-    /// The files of overlays that programs may have changed; see [`Storage::pin`].
+    /// Descriptors of the image files that programs may have changed; see [`Storage::pin`].
     pinned: BTreeMap<FileKey, OwnedFd>,
 }
 
 #[derive(Default)]
 pub(super) struct Identities {
     own: FileTable,
-    /// The files on `shared_devices`. The table is here only while the node's threads run.
+    /// The files on `shared_devices`. The node borrows the run's table while its threads run.
     shared: FileTable,
     shared_devices: Vec<u64>,
     hashes: BTreeSet<u64>,
@@ -78,8 +78,8 @@ impl Identities {
         copy
     }
 
-    /// Forgets the identities of the files on the node's volumes, because rebuilding those changes
-    /// their host inode numbers.
+    /// Forgets the identities of the files on the node's volumes, because rebuilding a volume
+    /// changes their host inode numbers.
     pub(super) fn forget_files(&mut self, volumes: [u64; 2]) {
         self.own.files.retain(|key, _| !volumes.contains(&key.device));
         self.hashes.clear();
@@ -139,7 +139,7 @@ impl Storage {
         &self.identities.shared_devices
     }
 
-    /// Takes the run's table of shared files, or gives it back.
+    /// Borrows the run's table of shared files. A second call gives the table back.
     pub(crate) fn swap_shared_files(&mut self, table: &mut FileTable) {
         std::mem::swap(&mut self.identities.shared, table);
     }
@@ -152,8 +152,8 @@ impl Storage {
         self.identities.get_or_assign(key).id
     }
 
-    /// Keeps the host's inode number of a file of the image that a program changes. The overlay
-    /// would give its copy of the file a new number once the host evicts it from its caches.
+    /// Holds a changed image file open, so that its host inode number stays the same. Otherwise
+    /// overlayfs would renumber the copied-up file once the host evicts it from its caches.
     pub(crate) fn pin(&mut self, file: &OpenFile) {
         // With `xino`, the highest bits of an inode number identify the lower layer.
         let is_from_image = self.is_image(file.stat.st_dev) && file.stat.st_ino >> 48 != 0;
@@ -162,7 +162,7 @@ impl Storage {
         }
         let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / PINNED_SHARE;
         let pinned = &mut self.identities.table_for(file.stat.st_dev).pinned;
-        // An open file description would delay the release of its locks, unlike `O_PATH`.
+        // Use `O_PATH`: keeping the program's open file description would keep its locks held.
         if (pinned.len() as u64) < limit
             && let Ok(fd) = file.reopen(OFlags::PATH)
         {
@@ -204,7 +204,7 @@ impl Storage {
         if self.identities.devices.get(&key.device).is_some_and(|device| device.is_persistent) {
             return Times::all(host_modified);
         }
-        // The times in an unpacked image are whole seconds, unlike those from the host's clock.
+        // A whole-second time comes from the unpacked image, so the file is unchanged and keeps it.
         if self.is_image(key.device) && host_modified % 1_000_000_000 == 0 {
             return Times::all(host_modified);
         }

@@ -21,11 +21,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::os::fd::OwnedFd;
 
-/// The number of pages that scans at syscalls may compare in one boot, beyond `PAGES_PER_SYSCALL`.
+/// The initial and maximum scan budget: how many pages the scans at syscalls may compare.
 const SCAN_BUDGET: u64 = 1 << 18;
 /// The number of pages that each syscall adds to the budget.
 const PAGES_PER_SYSCALL: u64 = 32;
-/// Replaces `PAGES_PER_SYSCALL` without a disk model, when stores affect only timestamps.
+/// Used instead of `PAGES_PER_SYSCALL` if there is no disk model, so stores affect only timestamps.
 const PAGES_PER_SYSCALL_FOR_TIMES: u64 = 1;
 
 #[derive(Clone)]
@@ -46,13 +46,13 @@ struct MappedFile {
     fd: OwnedFd,
     /// The pages that held data at the last scan, by index, with later syscalls' changes applied.
     pages: BTreeMap<u64, SeenPage>,
-    /// The value of `Storage::elapsed` at the first syscall that has been skipped since the last
-    /// scan of the whole file.
+    /// The value of `Storage::elapsed` when a syscall first skipped its scan. A scan of the whole
+    /// file resets this to `None`.
     stale_since: Option<u64>,
 }
 
 impl MappedFile {
-    /// Records the stores since the last scan in a copy of the disk model.
+    /// Finds the stores since the last scan, and records them in `copy`, a copy of the disk model.
     fn record_stores(&self, id: InodeId, copy: &mut Disk) {
         let zeros: Page = [0; _];
         let result = read_data(&self.fd, 0..u64::MAX, |offset, data| {
@@ -85,7 +85,7 @@ pub(super) struct Mappings {
     read_only: BTreeMap<u64, u64>,
     budget: u64,
     random: Random,
-    /// Whether a scan has found stores after it had skipped syscalls.
+    /// Whether stores have been found in a file whose scan was skipped at an earlier syscall.
     has_missed_versions: bool,
 }
 
@@ -159,7 +159,7 @@ impl Storage {
     pub(crate) fn record_writable_mapping(&mut self, file: &OpenFile) -> Result<()> {
         let (key, id) = (file.key(), self.id(file.key()));
         if let Some(mapped) = self.mappings.writable.get_mut(&id) {
-            // The first store through a new mapping causes a page fault, which updates the times.
+            // Mark the pages clean, since the first store through a new mapping updates the times.
             mapped.pages.values_mut().for_each(|page| page.dirty_since = None);
             return Ok(());
         }
@@ -219,8 +219,8 @@ impl Storage {
         }
     }
 
-    /// Whether versions of mapped pages may be missing from the disk model, because syscalls were
-    /// sampled. This covers the time since the last call.
+    /// Whether the disk model may have missed versions of mapped pages since the last call. That
+    /// can happen when the budget allows a scan at only some syscalls.
     pub(crate) fn take_missed_versions(&mut self) -> bool {
         std::mem::take(&mut self.mappings.has_missed_versions)
     }
@@ -260,7 +260,7 @@ impl Storage {
         }
     }
 
-    /// Records the stores to a range of a file, whose pages a sync or writeback then cleans.
+    /// Records the stores to a range of a file, and marks its pages clean for a sync or writeback.
     pub(super) fn clean_mapping(&mut self, id: InodeId, bytes: Range<u64>) {
         self.scan_mapping(id, bytes.clone());
         if let Some(file) = self.mappings.writable.get_mut(&id) {
@@ -281,8 +281,8 @@ impl Storage {
         self.mapped_files().into_iter().for_each(|id| self.clean_mapping(id, 0..u64::MAX));
     }
 
-    /// Writes back the files that may have had unnoticed stores for the writeback interval. The
-    /// disk model writes back the others by itself.
+    /// Writes back each mapped file that has been stale for the whole writeback interval. The disk
+    /// model knows of all stores to the other files, and writes them back by itself.
     pub(super) fn write_back_mappings(&mut self) {
         let Some(age) = self.settings.writeback else { return };
         let due =

@@ -73,8 +73,8 @@ pub(crate) struct Storage {
     has_fifos: bool,
     mappings: Mappings,
     reservations: Reservations,
-    /// The files for which the last `close` of an open file description matters: those that were
-    /// truncated to zero, and those without a name that are mapped or come from `O_TMPFILE`.
+    /// The files for which the last `close` of an open file description must be recorded. These are
+    /// files truncated to zero, and unnamed files that are mapped or come from `O_TMPFILE`.
     awaiting_close: BTreeMap<FileKey, InodeId>,
     /// The files in `awaiting_close` that were truncated by path, and have not changed since.
     unopened: BTreeSet<InodeId>,
@@ -198,8 +198,8 @@ impl Storage {
         self.settings.can_fill
     }
 
-    /// Returns true if the data of writes to a file must be recorded, for the disk model or to tell
-    /// them from stores to a mapping.
+    /// Returns true if the data written to a file must be recorded. The disk model needs that data,
+    /// and so does the scan of a mapped file, to distinguish writes from stores.
     pub(crate) fn tracks_contents(&self, key: FileKey) -> bool {
         self.is_disk(key.device) && (self.model.is_some() || self.may_be_mapped(key))
     }

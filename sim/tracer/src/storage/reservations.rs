@@ -16,7 +16,7 @@ pub(crate) const BLOCK_SIZE: u64 = 512;
 #[derive(Default)]
 pub(super) struct Reservation {
     pub(super) pages: PageSet,
-    /// The file, unless it has no name. The descriptor would prevent its space from being freed.
+    /// `None` if the file has no name, because a descriptor would keep its space allocated.
     pub(super) file: Option<OpenFile>,
 }
 

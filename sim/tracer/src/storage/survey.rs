@@ -6,8 +6,8 @@ use crate::error::{During, Error};
 use crate::ipc::Clock;
 
 impl Storage {
-    /// Lists at most `limit` states that a crash at `clock` could leave. The count of file changes,
-    /// `changes`, stands in for the state of the memory volume, which has no model.
+    /// Lists at most `limit` states that a crash at `clock` could leave. The memory volume has no
+    /// model, so `changes`, the number of file changes so far, represents its state.
     pub(crate) fn crash_states(
         &self,
         clock: Clock,

@@ -1,4 +1,4 @@
-//! Reports when the certificates in the PEM files that programs read become valid (RFC 5280).
+//! Reports the start of the validity period (RFC 5280) of PEM certificates that programs read.
 
 use super::{Context, Fd};
 use crate::ipc::Warning;
@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::ops::Range;
 
-/// The sizes of the files that are searched, which fit a chain of certificates with its key.
+/// Only files of these sizes are searched. The range covers a certificate chain with its key.
 pub(crate) const FILE_SIZES: Range<i64> = 256..1 << 15;
 const BEGIN: &[u8] = b"-----BEGIN CERTIFICATE-----";
 
@@ -22,7 +22,8 @@ const KEY_USAGE: &[u8] = &[0x55, 0x1d, 15];
 const SUBJECT_ALT_NAME: &[u8] = &[0x55, 0x1d, 17];
 const KEY_CERT_SIGN: u8 = 4;
 
-/// Searches a file just before a program reads it, so that inotify merges the two accesses.
+/// Searches a file for certificates. This happens just before the program reads the file, so that
+/// inotify merges the two accesses into one event.
 pub(super) fn scan(cx: &mut Context<'_>, fd: Fd, file: RegularFile) -> Result<(), Failure> {
     let scanned = File::Regular(RegularFile { may_be_pem: false, ..file });
     cx.node.process_mut(cx.pid).files.insert(fd, scanned);
@@ -70,7 +71,7 @@ fn find_extension<'c>(fields: &'c [u8], id: &[u8]) -> Option<&'c [u8]> {
     first_contents(elements(extension).last()?.1)
 }
 
-/// Returns `notBefore` as `YYYYMMDDhhmmss`. Ignores an authority that names no host, because a
+/// Returns `notBefore` as `YYYYMMDDhhmmss`. Ignores a CA certificate that names no host, because a
 /// program loads all roots of a trust store whether or not it uses them.
 fn parse_not_before(certificate: &[u8]) -> Option<i64> {
     let fields = first_contents(first_contents(certificate)?)?;

@@ -1,12 +1,12 @@
-//! Ends a run with advice if root in an image needs a user or group id that the host has not given
-//! to the tracer. The program would otherwise fail, although it works in a container.
+//! Ends a run with advice if root in an image needs a user or group id that the tracer's user
+//! namespace does not map. Otherwise a program that works in a real container would just fail.
 
 use super::{Context, Handled, ok};
 use crate::error::Error;
 use crate::ptrace::Failure;
 
-/// The syscalls that change a process's ids, each with the number of its arguments that are ids.
-/// They are trapped only on a node with an image that has a single id.
+/// The syscalls that change a process's ids, each with its number of id arguments. They are trapped
+/// only if the node has an image and the user namespace maps a single id.
 pub(super) const SYSCALLS: [(i64, usize); 7] = [
     (libc::SYS_setuid, 1),
     (libc::SYS_setgid, 1),
@@ -25,11 +25,12 @@ pub(crate) fn changes_ids(number: i64) -> bool {
     SYSCALLS.iter().any(|(other, _)| *other == number)
 }
 
-/// Handles one of [`SYSCALLS`] on a node that has a single id.
+/// Handles one of [`SYSCALLS`] when the user namespace maps a single id.
 pub(super) fn change_ids(cx: &mut Context<'_>) -> Handled {
     if cx.is_root()? {
         if cx.call.number == libc::SYS_setgroups {
-            // The kernel refuses even an empty list. The calls that follow name the wanted user.
+            // Fake success, since the kernel refuses even an empty list. The error is left to the
+            // calls that follow, which name the wanted id.
             return ok(0);
         }
         let count = SYSCALLS.iter().find(|it| it.0 == cx.call.number).map_or(0, |it| it.1);

@@ -66,11 +66,11 @@ pub(super) fn fcntl(cx: &mut Context<'_>, fd: Fd, command: i32, argument: u64) -
         | libc::F_OFD_GETLK => {
             return lock::record_lock(cx, fd, command, Address::new(argument).cast());
         }
-        // Leases are refused, because breaking one blocks `open` for a time that the host's clock
-        // measures.
+        // Leases are refused: breaking a lease blocks `open` for a time that is measured on the
+        // host's clock.
         libc::F_SETLEASE => return cx.refuse("fcntl(F_SETLEASE)", Errno::INVAL),
         libc::F_NOTIFY => {
-            // The kernel would report the accesses of other nodes and of the host.
+            // On a host directory, the kernel would report accesses by other nodes and the host.
             if let File::Regular(file) = cx.file(fd)?
                 && !cx.node.storage.is_node_volume(file.device)
             {
@@ -105,7 +105,7 @@ pub(super) fn ioctl(cx: &mut Context<'_>, fd: Fd, request: u32, argument: Addres
         {
             cx.node.observe_terminal_query(cx.pid);
         }
-        // musl recognises a terminal by its window size.
+        // musl's test for a terminal is `TIOCGWINSZ`, so this must succeed on a fake terminal.
         (libc::TIOCGWINSZ, File::Regular(RegularFile { device, inode, .. }))
             if cx.node.sdk_files.is_terminal(FileKey { device, inode }, fd) =>
         {

@@ -24,7 +24,7 @@ pub(crate) struct ReportFiles {
 }
 
 impl ReportFiles {
-    /// Observes a variable in the environment of a new program.
+    /// Notes whether an environment variable of a new program sends sanitizer reports to stdout.
     pub(crate) fn declare(&mut self, job: JobId, variable: &[u8]) {
         if find(variable, b"log_path=stdout").is_some() {
             self.stdout_jobs.insert(job);
@@ -32,8 +32,8 @@ impl ReportFiles {
     }
 }
 
-/// Observes the creation of a file. Sanitizers and Go's race detector append `.PID` to their option
-/// `log_path`, which can also be compiled into a program.
+/// Treats a new file as a report file if its name contains `.PID`. Sanitizers and Go's race
+/// detector append that to `log_path`, an option that can also be compiled into a program.
 pub(super) fn on_create(cx: &mut Context<'_>, path: &[u8], file: FileKey) {
     let pid = cx.pid.0.to_string();
     if path.split(|byte| *byte == b'.').skip(1).any(|part| part == pid.as_bytes()) {
@@ -51,7 +51,7 @@ pub(super) fn capture_write(cx: &mut Context<'_>, fd: Fd, file: File, buffers: &
     if cx.progress.has_blocked || !is_hidden && !may_be_traceback {
         return;
     }
-    // A bad address is left to the write, which reports it.
+    // Ignore a bad address here, because the write itself reports it.
     let mut bytes = cx.tracee.gather(buffers, 0, WRITE_SIZE_MAX).unwrap_or_default();
     if may_be_traceback {
         cx.node.observe_main_thread_stderr(cx.pid, &bytes);

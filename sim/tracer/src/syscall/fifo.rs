@@ -8,7 +8,7 @@ use rustix::io::Errno;
 use rustix::pipe::{PipeFlags, SpliceFlags, pipe_with, tee};
 use std::os::fd::{AsRawFd, OwnedFd};
 
-/// The number of times that a FIFO had been opened for writing when a reader blocked in `open`.
+/// The FIFO's count in `fifo_writers` at the time when a reader blocked in `open`.
 struct WritersSeen(u64);
 
 pub(super) fn open(

@@ -9,8 +9,8 @@ const MILLISECOND: u64 = 1_000_000;
 /// The sleep that Go's monitor thread (`sysmon`) requests in a loop, in nanoseconds. The tracer
 /// lengthens it, except at the start of a disk sync, which may be short.
 pub(super) const MONITOR_SLEEP: u64 = 20_000;
-/// The number of such short sleeps in a row. Retaking a processor needs two wake-ups within one
-/// syscall. After those, the monitor waits for 10 ms if another processor is idle.
+/// How many `MONITOR_SLEEP`s in a row stay short. The monitor needs two wake-ups within one syscall
+/// to retake a processor. After those, it waits for 10 ms if another processor is idle.
 const SHORT_SLEEPS: u32 = 2;
 /// The monitor's sleep while a thread may hold a processor in a syscall.
 const MONITOR_BUSY: u64 = MILLISECOND;
@@ -21,11 +21,11 @@ const MONITOR_PARKED: u64 = 1_000 * MILLISECOND;
 /// The `maxevents` of the network poller.
 const POLLER_EVENTS: u64 = 128;
 
-/// A thread that has slept as the monitor does.
+/// The thread that is taken to be Go's monitor, because it has requested `MONITOR_SLEEP`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GoMonitor {
     tid: Tid,
-    /// The sleeps that have ended since another thread was last held up.
+    /// The number of completed sleeps since `notify_go_monitor` last woke the monitor.
     sleeps: u32,
 }
 
@@ -49,7 +49,7 @@ fn is_parking(call: Call) -> bool {
 }
 
 impl Node {
-    /// Returns true if a thread is held up by anything but the runtime's own wait for work.
+    /// Returns true if a thread is suspended or blocked, unless it is an idle Go thread.
     fn needs_go_monitor(&self, tid: Tid) -> bool {
         let Some(thread) = self.threads.get(&tid) else { return false };
         let waits_for_work = thread.progress.has_blocked
@@ -57,7 +57,7 @@ impl Node {
         thread.suspension.is_some() || self.scheduler.wait_of(tid).is_some() && !waits_for_work
     }
 
-    /// Wakes Go's monitor thread in process `pid` if `tid` is held up and may hold a processor.
+    /// Wakes Go's monitor in process `pid` if `tid` is blocked or suspended, and not just idle.
     pub(crate) fn notify_go_monitor(&mut self, pid: Tid, tid: Tid) {
         let monitor = self.processes.get(&pid).and_then(|process| process.go_monitor);
         if let Some(monitor) = monitor
@@ -97,9 +97,9 @@ pub(super) fn sleep_as_monitor(cx: &mut Context<'_>) -> Handled {
     cx.block_unless_expired(wait.until(Some(deadline)))
 }
 
-/// Returns the milliseconds for which an `epoll_pwait` waits. Go's poller rounds the time to its
-/// next timer down, wakes too early, and waits for another millisecond, so one longer wait fires
-/// that timer no later. A short or round timeout is likely to be exact, and stays.
+/// Returns the timeout to use for an `epoll_pwait`, in milliseconds. Go's poller rounds its timeout
+/// down, wakes too early, and waits for another millisecond. Adding that millisecond here saves a
+/// wake-up without delaying the timer. Short or round timeouts are probably exact, and are kept.
 pub(super) fn poller_timeout(cx: &Context<'_>, asked: i32) -> i32 {
     let is_go = is_poller(cx.call) && cx.node.processes[&cx.pid].go_monitor.is_some();
     if is_go && asked > 5 && asked % 5 != 0 { asked.saturating_add(1) } else { asked }

@@ -21,8 +21,8 @@ pub(super) fn inotify_init1(cx: &mut Context<'_>, _: u32) -> Handled {
     inotify_init(cx)
 }
 
-/// Executes the syscall. All nodes count against the host's `limit`, so the run gets a warning if
-/// the syscall fails with `errno`.
+/// Executes the syscall, and warns if it fails with `errno`. That error means that the host's
+/// `limit`, which all nodes share, has been reached.
 fn execute_within_host_limit(cx: &mut Context<'_>, errno: Errno, limit: &str) -> Handled {
     match cx.execute_original() {
         Err(Failure::Errno(failed)) if failed == errno => {
@@ -49,7 +49,7 @@ pub(super) fn inotify_add_watch(cx: &mut Context<'_>, _: Fd, path: PathPtr, mask
         Err(failure) => return Err(failure),
     };
     if is_host_file && mask & libc::IN_ALL_EVENTS != 0 {
-        // The kernel rejects an empty mask, and reports `IN_UNMOUNT` for every watch anyway.
+        // Request only `IN_UNMOUNT`, which every watch gets anyway. An empty mask is invalid.
         let mask = mask & !libc::IN_ALL_EVENTS | libc::IN_UNMOUNT;
         cx.call = cx.call.with(2, mask.into());
     }

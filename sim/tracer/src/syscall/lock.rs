@@ -41,7 +41,7 @@ impl HostFile {
         let (stat, flags) = (fstat(&copy)?, fcntl_getfl(&copy)?);
         let is_shareable = match FileType::from_raw_mode(stat.st_mode) {
             FileType::RegularFile | FileType::Directory => stat.st_nlink > 0,
-            // Of the host's devices, a node has only the memory devices, such as `/dev/null`.
+            // The only host devices on a node are the memory devices, such as `/dev/null`.
             FileType::CharacterDevice => rustix::fs::major(stat.st_rdev) == 1,
             _ => false,
         };

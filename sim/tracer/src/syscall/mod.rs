@@ -102,7 +102,7 @@ pub(crate) fn fail<T>(errno: Errno) -> Result<T, Failure> {
 pub(crate) struct Progress {
     /// Whether the syscall has blocked before.
     pub(crate) has_blocked: bool,
-    /// Whether the node has already stopped before this syscall for `stops_before_changes`.
+    /// Whether `stops_before_changes` has already stopped the node once before this syscall.
     pub(crate) is_announced: bool,
     /// The syscall's deadline: `None` until it has been computed, and `Some(None)` if there is no
     /// timeout.
@@ -161,8 +161,8 @@ impl Context<'_> {
         self.node.file(self.pid, fd)
     }
 
-    /// Returns true if the thread's effective user is root. The kernel gives root no capability on
-    /// the host, so the handlers of privileged operations must ask.
+    /// Returns true if the thread's effective user is root. A node's root has no capability on the
+    /// host, so the handlers of privileged operations check this instead of relying on the kernel.
     pub(crate) fn is_root(&mut self) -> Result<bool, Failure> {
         Ok(self.tracee.execute(libc::SYS_geteuid, &[])? == 0)
     }

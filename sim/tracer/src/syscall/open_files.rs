@@ -10,7 +10,7 @@ use crate::syscall::table::nr;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
-/// Returns the host's hard limit if it stands in for a container's higher `limits.open_files`.
+/// Returns the host's hard limit on open files, if it is below a container's `limits.open_files`.
 pub(crate) fn capped_open_files(boot: &Boot) -> Option<u64> {
     let wanted = boot.container.as_ref().and(boot.limits.open_files)?;
     getrlimit(Resource::Nofile).maximum.filter(|cap| *cap < wanted)

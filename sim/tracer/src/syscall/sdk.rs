@@ -20,13 +20,14 @@ fn key_of(stat: &Stat) -> FileKey {
     FileKey { device: stat.st_dev, inode: stat.st_ino }
 }
 
-/// Notices the SDKs for Python and Rust, which try to load the platform's library. Coverage
-/// instrumentation does so too.
+/// Detects the start of the Python and Rust SDKs, which try to load `PLATFORM_LIBRARY`. Coverage
+/// instrumentation loads it too, so a program that has only that instrumentation is ignored.
 pub(super) fn before_open(cx: &mut Context<'_>, path: &[u8]) {
     notice_sdk(cx, path, |image| !image.has_only_coverage());
 }
 
-/// Notices the C++ SDK, which tests whether the platform's library exists. Start scripts do so too.
+/// Detects the start of the C++ SDK, which tests whether `PLATFORM_LIBRARY` exists. Start scripts
+/// test that too, so the program must also contain a native SDK.
 pub(super) fn after_failed_stat(cx: &mut Context<'_>, path: PathPtr) {
     let path = cx.tracee.read_string(path.0).unwrap_or_default();
     notice_sdk(cx, &path, |image| image.has_native_sdk());
@@ -76,8 +77,8 @@ pub(super) fn recover_open(cx: &mut Context<'_>, path: &[u8], flags: i32, errno:
     }
 }
 
-/// Reports an assertion that an SDK writes to its descriptor after the program has closed or reused
-/// that, as daemons do. Returns true if the write is such an assertion.
+/// Reports an assertion that an SDK writes to a stale descriptor, which the program has closed or
+/// reused, as daemons do. Returns true if the write is such an assertion.
 pub(super) fn capture_stale_write(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers) -> bool {
     if cx.progress.has_blocked || !cx.node.sdk_files.may_write_to(fd) {
         return false;
@@ -118,7 +119,7 @@ pub(super) fn capture_write(
     let (destination, is_disk_full) = match file {
         File::Regular(file) if file.flags.intersects(OFlags::WRONLY | OFlags::RDWR) => {
             let key = FileKey { device: file.device, inode: file.inode };
-            // On a full disk, an SDK would raise an error in the program, or repeat half a record.
+            // On a full disk, skip the write: the SDK would raise an error or repeat half a record.
             let is_disk_full = cx.node.disk_full && cx.node.storage.is_disk(file.device);
             if cx.node.sdk_files.contains(key) {
                 let bytes = cx.tracee.gather(buffers, 0, usize::MAX)?;
@@ -161,7 +162,7 @@ fn detect(
     if buffers.len() < RECORD_MIN {
         return Ok(None);
     }
-    // A bad address is left to the write, which reports it or not, depending on the file.
+    // Ignore a bad address here. Whether the write reports it depends on the file.
     let head = cx.tracee.gather(buffers, 0, HEAD_SIZE).unwrap_or_default();
     let Some(kind) = record_kind(&head) else { return Ok(None) };
     let (job, copy) = (cx.node.job_of(cx.pid), cx.copy(fd)?);
@@ -182,7 +183,7 @@ fn detect(
     }
 }
 
-/// The Java SDK makes no syscall by which the tracer could notice its start.
+/// Whether the process may have an SDK. Any JVM counts: the Java SDK's start cannot be detected.
 fn may_have_sdk(cx: &Context<'_>) -> bool {
     cx.node.sdk_files.has_sdk(cx.node.processes[&cx.pid].address_space)
         || ProcessImage::new(&cx.tracee).has_library("libjvm")

@@ -9,9 +9,9 @@ use seccompiler::{
 };
 use std::collections::BTreeMap;
 
-/// Builds the seccomp filter. Each argument traps further syscalls: `traps_all` all of them (for
-/// the syscall log), `can_exhaust` those that can create a descriptor, `traps_code` every `mmap`
-/// with `PROT_EXEC`, and `traps` those for which it returns true.
+/// Builds the seccomp filter. `traps_all` traps every syscall, for the syscall log. `can_exhaust`
+/// traps the syscalls that can create a descriptor. `traps_code` traps `mmap` with `PROT_EXEC`.
+/// `traps` selects further syscalls by number.
 pub(crate) fn filter(
     traps_all: bool,
     can_exhaust: bool,

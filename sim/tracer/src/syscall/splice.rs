@@ -68,8 +68,8 @@ pub(super) fn copy_file_range(
     fs::copy_into(cx, to, file, to_offset)
 }
 
-/// Applies the rules that the kernel cannot apply to a transfer's regular files. Returns the
-/// transfer with the count that `O_DIRECT` allows, which also replaces the syscall's argument.
+/// Prepares a transfer's regular files: refreshes a generated source, injects I/O errors, and
+/// limits the count to what `O_DIRECT` allows. The count changes in the syscall's arguments too.
 fn prepare(cx: &mut Context<'_>, transfer: Transfer) -> Result<Transfer, Failure> {
     let Transfer { from, from_offset, to, to_offset, count, .. } = transfer;
     if let File::Regular(file) = cx.file(from)?

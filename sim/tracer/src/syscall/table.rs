@@ -613,7 +613,7 @@ mod tests {
         let defined: Vec<_> = defined.filter_map(|rest| rest.split_once(' ')).collect();
         assert!(defined.len() > 300);
         for (wanted, number) in defined {
-            // On Arm, some numbers are other macros, and two macros are not syscalls.
+            // On Arm, some macros are aliases, and two `__NR_` macros are not syscalls.
             let alias = |line| str::strip_prefix(line, &format!("#define {number} "));
             let number: i64 = macros.lines().find_map(alias).unwrap_or(number).parse().unwrap();
             let is_syscall = !matches!(wanted, "syscalls" | "arch_specific_syscall");

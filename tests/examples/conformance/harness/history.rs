@@ -147,7 +147,7 @@ impl View {
 }
 
 impl Outcome {
-    /// Returns the time in which any of the run's `count` faults was active.
+    /// Returns the period that spans all faults of the run. Fails unless there are `count` faults.
     fn fault_period(&self, count: usize) -> Result<Range<u64>, String> {
         if self.strikes.len() != count {
             return Err(format!("the run has {} faults instead of {count}", self.strikes.len()));

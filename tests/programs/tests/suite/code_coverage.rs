@@ -22,12 +22,13 @@ static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| {
     fs::write(dir.join("covered.rs"), SOURCE).expect("the directory is writable");
     let flags = "-Cinstrument-coverage -Cstrip=symbols -Ctarget-feature=+crt-static";
     shell(&dir, &format!("rustc --edition 2024 {flags} --remap-path-prefix \"$PWD=/gone\" *.rs"));
-    // Another test process may be copying the old files.
+    // Replace the files by renaming, because another test process may be copying the old ones.
     shell(&dir, "mv covered covered.rs ..; rmdir \"$PWD\"");
     dir.with_file_name("covered")
 });
 
-/// Each process has ended before the next starts, so that only its own ending reads it.
+/// Ends a process in every possible way. The script's processes run one after another, so that the
+/// end of one process cannot cause the counters of another to be read.
 const ENDINGS: &str = r#"
     cluster = { nodes = { script = 1, crash = 1, power = 1 }, clients = 0 }
     budget.down = 2
@@ -79,7 +80,7 @@ fn parse(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|_| panic!("not JSON: {text}"))
 }
 
-/// Checks the count of the closure for `mode`, which is the last block in its line.
+/// Checks how often the closure for `mode` has run. That closure is the last block in its line.
 #[track_caller]
 fn assert_runs(dir: &Path, mode: &str, runs: u32) {
     let index = SOURCE.lines().position(|line| line.contains(&format!("\"{mode}\" =>")));
@@ -101,7 +102,7 @@ fn counters_are_read_however_a_process_ends() {
     assert!(output.contains("covered.rs:42: if let Err"), "{output}");
     assert!(output.contains("1 function, largest first\n    covered.rs:38: "), "{output}");
     assert!(!output.contains("let second") && !output.contains("Err(error) =>"), "{output}");
-    // The count of this `?` is 1, because the call has not returned.
+    // The report must list this `?`, although its count is 1: the call has never returned.
     shell(&dir, "grep 'listener.accept()?' squall-out/code-coverage.txt");
 }
 
@@ -124,7 +125,7 @@ fn jobs_shards_and_isolation_give_the_same_files() {
     shell(&prepare("shards", &format!("{node}\n{vary}")), script);
 }
 
-/// A sweep prints no digests, so this sends its request to a worker.
+/// A sweep prints no digests, so this test gets them directly from a worker process.
 fn reading_counters_changes_no_digest() {
     let dir = prepare("digest", &ENDINGS.replace("exec PROGRAM alive", "sleep 0.5; echo panicked"));
     shell(&dir, "squall sweep test.toml --seeds 1 --no-shrink || test $? = 1");

@@ -187,7 +187,8 @@ fn syscall_log_does_not_change_a_run_with_points() {
 
 fn explain_names_the_one_delay_that_a_race_needs() {
     let program = "limits = { stall = '20%', preempt_at = ['take_seat'] }";
-    // A stall between the message and the exit gives another cause, which needs that stall too.
+    // Select the seed by cause. A stall between the program's message and its exit changes the
+    // cause, and that failure would need two delays.
     let cause = "node ended with status 1: overbooked";
     let fails =
         |seed: &u64| run_mode("spin-seed", "book", *seed, program).outcome["cause"] == cause;

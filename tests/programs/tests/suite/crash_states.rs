@@ -206,7 +206,7 @@ fn chaos_tears_writes_and_the_repro_shrinks() {
 }
 
 fn summary_counts_lossy_crashes_without_a_warning() {
-    // A sync takes so little time that only a crash that waits for one comes before its end.
+    // Syncs are so short that a crash interrupts one only if the crash waits for a sync to begin.
     let settings = format!("{CHAOS}\ndisk.sync = '1us'");
     let store = Store::new("warning", "none", &settings);
     for (revision, is_lossless) in [(0, true), (1, false)] {

@@ -52,7 +52,8 @@ fn retried_operation_is_followed_through_a_proxy() {
     }
     assert!(!text.contains("a banner"), "{text}");
 
-    // The retry shares its segment with another request, and its operation is no witness.
+    // Now the retry shares a TCP segment with another request, and the violation does not refer to
+    // the retried operation.
     let scenario = scenario.replace("'store'],", "'store'], environment.LAG = 1,");
     let text = run_failing("retry", &(scenario + "\nprograms.app.environment.BATCH = 1"), &[]);
     let retry = text.lines().find_map(|it| it.split_once("app1 -> proxy1")?.1.split_once("; ping"));

@@ -21,7 +21,7 @@ fn read_recording(name: &str) -> String {
     fs::read_to_string(directory.join(name)).expect("the recording exists")
 }
 
-/// Returns the state that `unsynced = "drop"` leaves of each sequence.
+/// Returns the files' state after each sequence and a power loss with `unsynced = "drop"`.
 fn states_after_power_loss(program: &str, sequences: &[&str]) -> Vec<String> {
     let file = create_empty_dir("ext4-sequences").join("sequences");
     fs::write(&file, sequences.join("\n")).expect("the scratch directory is writable");
@@ -31,7 +31,7 @@ fn states_after_power_loss(program: &str, sequences: &[&str]) -> Vec<String> {
         )
     };
     let faults = (1..=sequences.len()).map(crash).collect::<Vec<_>>().join(", ");
-    // In the unit tests, time passes only in a pause.
+    // Syncs are nearly instant, as in the disk model's unit tests, where only `pause` takes time.
     let config = "[disk]\nsync = '1us'";
     let probe = Probe { duration: "120s", faults: &faults, config, ..PROBE };
     probe.run("ext4-power-loss", &[program, "boot", &file.to_string_lossy()]).lines("n1")

@@ -1,4 +1,4 @@
-//! Tests of the external client and of ordinary tests, and of the run without faults behind both.
+//! Tests of the external client, of ordinary tests, and of the fault-free run that both rely on.
 
 use crate::harness::{printed, run_ok};
 use crate::health::{Run, SERVER};
@@ -26,12 +26,12 @@ const CRASH: &str =
 const GET: &str = "$S expect 200 get {ip.web1} exit 0";
 const SERVE: &str = "exec $S listen serve 200";
 
-/// Servers of the kind `web` that run a script, in which `$S` is the test server. Texts are TOML.
+/// A scenario whose `web` nodes run a script, where `$S` is the test server. Fields hold TOML text.
 #[derive(Clone, Copy)]
 struct Site<'a> {
     nodes: &'a str,
     start: &'a str,
-    /// Keys of `[config.programs.web]`, which further tables may follow.
+    /// The keys of `[config.programs.web]`, optionally followed by more tables.
     keys: &'a str,
     checks: &'a str,
     faults: &'a str,

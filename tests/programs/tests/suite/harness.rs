@@ -57,7 +57,7 @@ pub(crate) fn compiled(source: &str) -> String {
     compiled_as(&source.replace(['/', '.'], "-"), source)
 }
 
-/// Like [`compiled`], for a second test that needs the same file.
+/// Like [`compiled`], but names the executable, so that two tests can compile the same source.
 pub(crate) fn compiled_as(name: &str, source: &str) -> String {
     let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(source);

@@ -1,5 +1,5 @@
 //! Tests of servers that are dead or useless although some process runs, and of correct servers
-//! that resemble them. `programs/server.c` takes the steps of its process structure as arguments.
+//! that resemble them. The arguments of `programs/server.c` are steps that build its process tree.
 
 use crate::harness::{compiled, printed, run_ok};
 use serde_json::Value;
@@ -41,11 +41,11 @@ tests![
 
 pub(crate) static SERVER: LazyLock<String> = LazyLock::new(|| compiled("programs/server.c"));
 
-/// A scenario whose nodes run a shell script, in which `$S` is the test server. Texts are TOML.
+/// A scenario whose nodes run a shell script, where `$S` is the test server. Fields hold TOML text.
 #[derive(Clone, Copy)]
 pub(crate) struct Case<'a> {
     pub(crate) cluster: &'a str,
-    /// Keys of `[config.programs.node]`, which further tables may follow.
+    /// The keys of `[config.programs.node]`, optionally followed by more tables.
     pub(crate) rest: &'a str,
 }
 
@@ -89,7 +89,7 @@ impl Run {
         Run { script: script.to_string(), outcome: run_ok(name, 1, scenario)["outcome"].take() }
     }
 
-    /// Returns the warnings other than `no-packets`, which most tests of processes have.
+    /// Returns the run's warnings, except `no-packets`, which most of these tests cause.
     fn warnings(&self) -> Vec<String> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_string();
         let warnings = self.outcome["oversights"].as_array().into_iter().flatten();
@@ -110,7 +110,7 @@ impl Run {
         row.unwrap_or_else(|| panic!("{}: {rows:?}", self.script)).clone()
     }
 
-    /// Asserts that the run passed without a warning, and lists exits of the test server.
+    /// Asserts that the run passed without warnings and lists `count` server exits with `status`.
     #[track_caller]
     fn assert_lists_exits(&self, status: &str, count: u64) {
         self.assert_passes(&[]);
@@ -128,8 +128,8 @@ impl Run {
         assert!(is_expected && field("sentence").contains(text), "{}: {ending}", self.script);
     }
 
-    /// Asserts that the run passed with exactly one warning for each of `expected`, which are the
-    /// beginnings of the warnings.
+    /// Asserts that the run passed with exactly one warning for each prefix in `expected`, and no
+    /// other warning.
     #[track_caller]
     pub(crate) fn assert_passes(&self, expected: &[&str]) {
         assert_eq!(self.outcome["ending"], "passed", "{}", self.script);
@@ -297,7 +297,7 @@ fn periodic_job_is_no_crash_loop() {
     case.run("job", "exec $S listen exit 0").assert_violates("runs/crash-loop", "in a row");
 }
 
-/// Python's own printer writes the exception's line in pieces.
+/// The test imitates Python's built-in traceback printer, which writes the last line in pieces.
 fn exception_in_main_thread_is_a_panic() {
     let script = |frame: &str, ending: &str| {
         format!("$S warn 'Traceback (most recent call last):' warn '  File a, in {frame}' {ending}")
@@ -539,7 +539,7 @@ fn every_port_of_a_server_is_probed() {
     }
 }
 
-/// The only client stays with one of the two nodes.
+/// The single client uses only one of the two nodes, so only a probe can find the other broken.
 fn server_that_no_client_asks_is_probed() {
     let case = Case { cluster: "nodes = 2, clients = 1", ..LISTENS };
     for (change, text) in [("mute", "no response"), ("500", "500 X")] {

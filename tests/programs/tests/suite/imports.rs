@@ -112,7 +112,7 @@ fn fifo_in_a_mounted_directory_cannot_be_opened() {
     assert_eq!(PROBE.run("imports-fifo", &["sh", &script]).lines("n1"), ["failed"]);
 }
 
-/// The files that `keep` writes during a run stand for any change on the host.
+/// This test changes the host's files during a run by means of `keep`, which writes there.
 fn host_changes_during_a_run_do_not_reach_a_later_boot() {
     let dir = TmpDir::new("changes");
     let script = "find ${0%/*} -type f -printf '%P %s\\n' | sort | cksum; exec sleep 999";

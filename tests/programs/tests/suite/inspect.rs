@@ -334,11 +334,11 @@ fn sweep_resumes_only_unreported_failures_of_its_scenario() {
         assert_eq!(got, (code, is_resumed), "{scenarios}: {}{}", printed.out, printed.err);
         printed.out
     };
-    // A failure that was reported is not a finding of the sweep that hangs afterwards.
+    // Once a failure has been reported, later sweeps do not resume with it, even after a hang.
     sweep("s.toml", 1, false);
     sweep("hang.toml", 4, false);
     sweep("s.toml", 1, false);
-    // An unreported failure waits for a sweep of its own scenario and overrides.
+    // A hang leaves a failure unreported. Only the same scenario and overrides resume with it.
     sweep("s.toml hang.toml", 4, false);
     sweep("pass.toml", 0, false);
     sweep("s.toml --set scenario.duration=200ms", 0, false);

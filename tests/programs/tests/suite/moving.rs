@@ -156,7 +156,7 @@ fn nodes_see_a_fixed_machine() {
 fn archive_has_only_used_files_and_works_in_every_command() {
     let keys = format!("{COMMAND}\nenvironment.TOKEN = 'hidden'\ncopy.settings = 'settings'");
     let top = Checkouts::new("archive", &keys);
-    // The node cannot see `private`, although it has a file with the same path.
+    // The node creates its own file at the path of the host's secret, which must not be packed.
     let private = TmpDir::new("moving-private");
     let private = private.path().display();
     fs::write(format!("{private}/key"), "secret").unwrap();

@@ -90,7 +90,7 @@ fn built_in_client_loses_one_request_and_reconnects() {
     }
 }
 
-/// `long/names/check` expects the same of musl, Go and the JVM.
+/// `long/names/check` expects the same output from musl, Go and the JVM.
 fn lookups_follow_addresses_and_faults() {
     let faults = include_str!("../../long/names/faults.txt");
     let probe = Probe { duration: "80s", cluster: "nodes = 2", faults, ..PROBE };
@@ -98,7 +98,7 @@ fn lookups_follow_addresses_and_faults() {
     assert_eq!(run.raw_output("n2"), include_str!("../../long/names/expected.txt"));
 }
 
-/// A pinned or shrunk plan lacks some faults of its scenario, and must have the same run.
+/// Pinning or shrinking can drop a plan's `dns` faults, which must not change how names resolve.
 fn names_come_from_the_name_server_also_in_a_plan_without_the_fault() {
     let hosts = |config| {
         let probe = Probe { cluster: "nodes = 2", config, ..PROBE };

@@ -32,7 +32,7 @@ fn idle_go_runtime_wakes_only_for_its_timers() {
 }
 
 fn busy_node_slows_down_although_its_threads_block() {
-    // Four sleeps of 5 ms in the first 80,000 syscalls, and one in each further 1,000.
+    // The node sleeps for 5 ms four times in its first 80,000 syscalls, then once every 1,000.
     let millis = elapsed_millis("overload", "");
     assert!((65..=85).contains(&millis), "{millis}");
 }

@@ -25,7 +25,8 @@ fn fault(nth: u32, kind: &str) -> String {
 }
 
 fn fault_begins_at_the_nth_rare_stack_or_line() {
-    // The rare sites are two writes and a line. Without a fourth, the fault begins after `within`.
+    // The program has three rare sites: two file writes and a line of output. With `nth = 4`, the
+    // fault therefore begins only when `within` expires.
     for (nth, expected) in
         [(1, "saved 51"), (2, "the counter is invalid"), (3, "saved 51"), (4, "rewrote 50")]
     {

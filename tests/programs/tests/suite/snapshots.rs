@@ -15,7 +15,7 @@ tests![
     snapshots_respect_the_memory_limit,
 ];
 
-/// Takes long enough for a snapshot to be cheaper.
+/// Makes a boot so slow that restoring a snapshot is cheaper than booting again.
 const SLOW_BOOT: &str = "init = [['sh', '-c', 'i=0; while [ $i != 200000 ]; do i=$((i+1)); done']]";
 const CHAOS: &str = "chaos.crash = { every = '60ms', down = '1ms' }";
 
@@ -54,7 +54,8 @@ impl Scenario {
         Scenario::new(name, &text)
     }
 
-    /// Replaces a node by its copy after one in `interval` requests, unless that is 0.
+    /// Runs squall. After each request, a node is replaced by its copy with probability `1 /
+    /// interval`, or never if `interval` is 0.
     fn squall(&self, arguments: &str, memory: &str, interval: u32) -> Output {
         let log = self.0.join("copies");
         fs::write(&log, "").expect("the directory is writable");
@@ -92,7 +93,7 @@ impl Output {
 
 fn copies_keep_the_state_of_the_kernel() {
     for family in ["signals", "processes", "futexes", "pipes", "polling", "ipc", "tcp", "files"] {
-        // Each stall ends a request in the middle of the program's work.
+        // Each stall ends a request to the tracer, so the node can be copied while it is busy.
         let text = format!(
             "format = 1
             scenario = {{ protocol = 'programs', duration = '10m' }}

@@ -111,7 +111,7 @@ fn edited_settings_of_a_program_apply_unless_the_test_has_changed() {
     project.store_rate(0.5);
     edit(&format!("{}/ticket", project.0.display()), "sleep', 'infinity");
     let text = project.expect("verify it.json", 0, "has changed in it.toml: node.command");
-    // Thirty passes: 1 - 0.05^(1/30).
+    // After 30 passes, the 95% upper bound on the failure rate is 1 - 0.05^(1/30).
     assert!(text.contains("a rate below 9.5% is still possible"), "{text}");
     edit("100ms", "1ms");
     project.expect("verify it.json", 1, "scenario.duration, so the repro keeps all of its");

@@ -28,7 +28,7 @@ impl Node for Heartbeat {
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, (): ()) {
         cx.always("timely", cx.id() == NodeId::node(0));
         cx.set_timer((), Span::millis(100));
-        // The work makes the send a deferred effect, which an excerpt normally omits.
+        // `work` defers the following send, and an excerpt normally omits deferred effects.
         cx.work(Span::millis(1));
         cx.broadcast(Ping);
     }
@@ -61,7 +61,7 @@ fn run(arguments: &str) -> CommandOutput {
     run_cli(&Catalogue::new().protocol::<Heartbeat>(), arguments)
 }
 
-/// Writes a scenario that ends with `more`, inside `[network]`.
+/// Writes the scenario, with `more` appended to its last table, `[network]`.
 fn write_scenario(dir: &TempDir, more: &str) -> String {
     let text = "format = 1
         scenario = { protocol = 'heartbeat', duration = '5s', calm = '1s' }

@@ -124,7 +124,7 @@ fn verify_needs_enough_conclusive_variants() {
         assert!(output.exit == exit && output.out.contains(want), "{}{}", output.out, output.err);
     };
     verify(&|_| {}, 0, "FIXED: 0 of 1000 fresh variants fail; 100% did before");
-    // 0.996^1149 is the first power below 1%.
+    // At a failure rate of 0.4%, 1149 runs are the fewest that all pass with a chance below 1%.
     verify(&|repro| repro["variants"]["at_least"] = 0.004.into(), 0, "FIXED: 0 of 1149 fresh");
     verify(&|repro| repro["origin"]["sets"] = json!(["limits.events=20"]), 4, "has no verdict");
     verify(&|repro| repro["plan"]["config"]["bug"] = "panic".into(), 1, "FAILS DIFFERENTLY");

@@ -25,7 +25,7 @@ fn one_bug_forms_one_group_and_its_dropped_message_is_a_fault() {
 #[ignore = "slow; `.ci/long slow` runs it"]
 fn baseline_with_the_unmerged_signature_still_matches() {
     let dir = TempDir::new("merged-baseline");
-    // Release b5eac9a wrote the first fingerprint for seed 8.
+    // The first fingerprint below is the one that release b5eac9a wrote for seed 8.
     for (fingerprint, is_known) in [("678d9ae5af9911d1", true), ("0000000000000001", false)] {
         let known = serde_json::json!({ "version": 1, "kind": "baseline", "known": [{
             "scenario": "raft/bugs/no-session-dedup",
@@ -76,7 +76,7 @@ fn variants_of_one_bug_share_a_group_but_not_a_baseline_entry() {
 
 #[test]
 fn partition_joins_a_group_of_crashes_only_if_a_crash_can_replace_it() {
-    // In seed 721, the node that is cut off has to keep running.
+    // Seed 721 needs the partitioned node to keep running, so it forms a second group.
     for (seeds, groups) in [("51..68", 1), ("702..722", 2)] {
         let dir = TempDir::new("merged-partition");
         let output = run_squall(&format!(

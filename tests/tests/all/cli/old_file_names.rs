@@ -4,7 +4,7 @@ use super::harness::{TempDir, run_cli};
 use serde_json::Value;
 use std::fs;
 
-/// Copies a released shard, with `state` as the state of its sweep.
+/// Copies a shard that an earlier release wrote, and sets the state in its summary to `state`.
 fn copy_released_shard(name: &str, state: &str) -> TempDir {
     let dir = TempDir::new(name);
     for entry in fs::read_dir("released/7ece5b9/shard-1").expect("the shard exists") {

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// The releases that have the files of `released/scenarios/since-0.1.3`.
+/// The releases that have stored files for the scenarios in `released/scenarios/since-0.1.3`.
 const SINCE_0_1_3: &[&str] = RELEASES.split_at(3).1;
 /// The formats in which any run can be exported.
 pub(super) const FORMATS: [&str; 5] = ["jsonl", "shiviz", "perfetto", "mermaid", "dot"];
@@ -237,7 +237,7 @@ fn released_connection_faults_reproduce_recorded_digest() {
     }
 }
 
-/// The digest of real programs depends on the host, so this test compares the keys instead.
+/// The digest of real programs depends on the host, so this test compares the plan's JSON instead.
 #[test]
 fn released_plans_of_programs_keep_every_key() {
     for release in SINCE_0_1_3 {

@@ -16,8 +16,8 @@ use squall_engine::units::Span;
 const OFFICE: &dyn Subject = &ProtocolSubject::<OfficeProtocol>::new();
 const NO_CLIENTS: &str = "--set cluster.clients=0 --set workload={} --set checks={}";
 
-/// Adds observations to each run of `office`. Its `scenario.about` may list a warning for each
-/// seed, separated by slashes.
+/// Wraps `office`, and adds observations to each run. To add warnings too, set `scenario.about` to
+/// a list of warning codes, one for each seed, separated by slashes.
 struct Observed;
 
 impl Subject for Observed {

@@ -1,5 +1,5 @@
-//! Pins the public API of all releases: these modules compile only while programs that were written
-//! against a release do. `tests/released/README.md` says how to add a release.
+//! Pins the public API of all releases: these modules stop compiling if a change would break a
+//! program written against a release. `tests/released/README.md` says how to add a release.
 
 #![allow(unused, reason = "compiling each pin is the test")]
 #![allow(clippy::all, reason = "the pins repeat released signatures")]
@@ -53,7 +53,7 @@ macro_rules! methods {
     };
 }
 
-/// Implements each public trait with only its required items, and the associated types of `Inner`.
+/// Implements each public trait with only its required items. Associated types come from `Inner`.
 struct Implementor<Inner>(Inner);
 
 #[cfg(feature = "cli")]

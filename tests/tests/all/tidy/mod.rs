@@ -59,7 +59,7 @@ fn no_placeholder_or_debug_markers_remain() {
     let patterns = ["todo!", "unimplemented!", "dbg!"].map(|name| format!("{name}("));
     check_files(".rs", |path, text| source_scan::find_occurrences(path, text, &patterns));
     let patterns = [concat!("#[", "ignore"), concat!("FIX", "ME"), concat!("TO", "DO")];
-    // A test that another test starts in a subprocess does run, and so does one of `.ci/long`.
+    // Two kinds of ignored tests are allowed, because another test or `.ci/long` runs them.
     let started_by_other_test = concat!("#[", "ignore = \"runs in a subprocess\"]");
     let slow = concat!("#[", "ignore = \"slow; `.ci/long slow` runs it\"]");
     check_files(".rs", |path, text| {

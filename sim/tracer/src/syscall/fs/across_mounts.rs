@@ -33,7 +33,7 @@ pub(super) fn rename(
     check_may_change(&caller, from)?;
     check_may_change(&caller, to)?;
     if moved.file_type() == FileType::Directory {
-        // The move changes the directory's `..` entry.
+        // Moving a directory changes its `..` entry, which needs write permission.
         check_access(&caller, &moved.stat, libc::S_IWOTH)?;
     }
     let (from, to) = (&from.name.name[..], &to.name.name[..]);

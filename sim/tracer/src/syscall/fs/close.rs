@@ -1,6 +1,6 @@
 //! Detects the last close of an open file description: by `close` and its variants, by `execve`, by
-//! the exit of a process, or by the removal of a mapping. It makes ext4 write a file that was
-//! truncated to zero, and frees a file that has no name.
+//! the exit of a process, or by the removal of a mapping. On that close, ext4 writes back a file
+//! that was truncated to zero, and frees a file that has no name.
 
 use super::mapping::find_mapping;
 use crate::node::{Node, Tid, is_same_description};
@@ -14,7 +14,7 @@ use std::path::PathBuf;
 /// The effects of closing some of a process's descriptors, determined while they are still open.
 #[derive(Debug, Default)]
 pub(crate) struct Closing {
-    /// The files that await a close, and lose the last descriptor of an open file description.
+    /// The files for which this is the last close, if the storage must record that close.
     released: Vec<FileKey>,
     /// The files on which the process loses its POSIX record locks.
     unlocked: Vec<FileKey>,
@@ -28,8 +28,8 @@ pub(crate) struct OpenMapping {
     entry: PathBuf,
 }
 
-/// An open file description of a file that awaits a close, and the processes that have it. A
-/// process that SIGKILL has reached cannot be inspected any more, so these are listed in advance.
+/// An open file description whose last close must be recorded, and the processes that hold it.
+/// These are listed before a SIGKILL, because a killed process can no longer be inspected.
 #[derive(Debug)]
 pub(crate) struct HeldFile {
     key: FileKey,
@@ -115,7 +115,7 @@ fn close_unless_mapped(node: &mut Node, key: FileKey) {
     }
 }
 
-/// Records the close of each file whose last mapping has been removed after its last descriptor.
+/// Records the close of each file that only a mapping kept open, if it is no longer mapped.
 pub(crate) fn close_unmapped(node: &mut Node) {
     let is_gone = |mapping: &mut OpenMapping| mapping.entry.symlink_metadata().is_err();
     for mapping in node.open_mappings.extract_if(.., is_gone).collect::<Vec<_>>() {
@@ -156,7 +156,7 @@ pub(crate) fn after_exit(node: &mut Node, pid: Tid, closing: Closing) {
     }
 }
 
-/// Whether any process has a descriptor of a file that `counts` accepts.
+/// Whether any process has the file `key` open, counting only descriptors that `counts` accepts.
 fn is_open(node: &Node, key: FileKey, counts: impl Fn(Tid, Fd, &OwnedFd) -> bool) -> bool {
     node.processes.iter().any(|(pid, process)| {
         process.descriptors().into_iter().any(|fd| {

@@ -78,8 +78,8 @@ impl CopyEnd {
     }
 }
 
-/// Returns how many of `count` bytes a copy may transfer. If a file is direct, the copy ends before
-/// its first misaligned piece, and fails with `EINVAL` if that is the first one.
+/// Returns how many of `count` bytes a copy may transfer. If either file has `O_DIRECT`, the copy
+/// ends before its first misaligned chunk. Fails with `EINVAL` if that is the first chunk.
 pub(in crate::syscall) fn limit_copy(
     cx: &mut Context<'_>,
     from: CopyEnd,

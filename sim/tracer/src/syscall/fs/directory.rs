@@ -31,7 +31,7 @@ pub(in crate::syscall) fn getdents64(
 ) -> Handled {
     let File::Regular(directory) = cx.file(fd)? else { return Ok(Action::PassThrough) };
     let copy = OpenFile::new(cx.copy(fd)?)?;
-    // The entries of `/proc` depend on the process that reads them.
+    // The tracer cannot list `/proc` itself, because its entries depend on the reading process.
     if fs::fstatfs(&copy.fd)?.f_type != fs::PROC_SUPER_MAGIC {
         return list_by_hash(cx, &copy, buffer, size as usize);
     }
@@ -60,7 +60,7 @@ fn offset_after(name: &[u8]) -> u64 {
     }
 }
 
-/// Lists a directory in a fixed order. The kernel's depends on its version and the file system.
+/// Lists a directory in hash order. The kernel's order depends on its version and the file system.
 fn list_by_hash(
     cx: &mut Context<'_>,
     directory: &OpenFile,

@@ -68,7 +68,8 @@ fn execute_buffered(cx: &mut Context<'_>, flags_index: usize) -> Result<i64, Fai
     cx.execute(cx.call.with(flags_index, flags))
 }
 
-/// Fails for a file of which the run's archive has only the name, since it would seem empty.
+/// Refuses to open a placeholder: a file that the run's archive lists without its contents. The
+/// program would otherwise see an empty file.
 fn refuse_placeholder(
     cx: &mut Context<'_>,
     dirfd: Fd,

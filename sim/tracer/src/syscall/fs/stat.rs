@@ -94,7 +94,7 @@ fn virtualize(cx: &mut Context<'_>, target: Target, host: Status) -> Result<Stat
     let times = storage.virtual_times(key, host.times.modified);
     let mut status = Status { device, inode, times, ..host };
     let is_directory = host.mode & libc::S_IFMT == libc::S_IFDIR;
-    // The link and block counts of an image's files depend on the file system of the cache.
+    // Image files are excluded: their link and block counts depend on the cache's file system.
     let is_owned = storage.is_node_volume(host.device) && !storage.is_image(host.device);
     if is_directory {
         status.size = PAGE_SIZE;

@@ -73,7 +73,7 @@ fn sync_file(cx: &mut Context<'_>, fd: Fd, data_only: bool) -> Handled {
     begin(cx, vec![SyncRequest::File { key: key_of(file), bytes: 0..u64::MAX, data_only }], 0)
 }
 
-/// Warns if a program syncs data in a container that is not on the node's disk.
+/// Warns if a program syncs a file on a container's overlay, which is not on the node's disk.
 pub(super) fn warn_if_in_image(
     cx: &mut Context<'_>,
     fd: Fd,
@@ -83,12 +83,12 @@ pub(super) fn warn_if_in_image(
         return Ok(());
     }
     let file = OpenFile::new(cx.copy(fd)?)?;
-    // A server may sync the directory above its volume.
+    // Do not warn about directories, since a server may sync the parent of its volume.
     if file.file_type() != rustix::fs::FileType::RegularFile {
         return Ok(());
     }
     let path = file.path()?;
-    // Servers also sync lock files and pid files, which need not outlast them.
+    // Do not warn about lock files and pid files, which need not survive the server.
     if path.starts_with(b"/run/") || path.ends_with(b".lock") || path.ends_with(b".pid") {
         return Ok(());
     }
@@ -145,7 +145,7 @@ pub(in crate::syscall) fn sync_file_range(
     begin(cx, vec![SyncRequest::Wait], 0)
 }
 
-/// Copies [`Progress::state`] if its thread waits for the last sync of its syscall.
+/// Copies [`Progress::state`] for a snapshot, if it is a `Syncing` with no further syncs queued.
 pub(in crate::syscall) fn copy_syncing(state: &dyn Any) -> Option<Box<dyn Any>> {
     let syncing = state.downcast_ref::<Syncing>().filter(|it| it.remaining.is_empty())?;
     Some(Box::new(Syncing { remaining: Vec::new(), ..*syncing }))

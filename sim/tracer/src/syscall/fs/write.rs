@@ -123,8 +123,8 @@ pub(in crate::syscall) fn write_file(
         sync::warn_if_in_image(cx, fd, file)?;
     }
     cx.node.inject_io_error(cx.pid, fd, Access::Write)?;
-    // If delays are injected, always stop after the write, since a delay needs that stop. `inspect`
-    // and pinned plans may track other files, which must not change the run.
+    // A delay needs a ptrace-stop after the write, so always stop if delays are injected. Otherwise
+    // the run would depend on which files are tracked, which `inspect` and pinned plans can change.
     let needs_result = cx.node.storage.tracks_contents(key_of(file)) || cx.node.injects_delays();
     if !needs_result && sync_mode(cx, file, rwf_flags).is_none() {
         // Updating the times before the write avoids a second ptrace-stop. Linux also updates them

@@ -23,8 +23,8 @@ fn encode(level: i32, kind: i32, parts: &[&[u8]]) -> Vec<u8> {
     [bytemuck::bytes_of(&header), &data].concat()
 }
 
-/// Returns the control messages for a received datagram that the socket's options request. They are
-/// not padded.
+/// Returns the control messages to attach to a received datagram, according to the socket's
+/// options. The messages are not padded.
 pub(super) fn for_datagram(options: &Options, datagram: &Datagram) -> Vec<Vec<u8>> {
     let local = *datagram.destination.ip();
     let index = Interface::index_for(local).to_ne_bytes();
@@ -57,8 +57,8 @@ pub(super) fn for_datagram(options: &Options, datagram: &Datagram) -> Vec<Vec<u8
     messages
 }
 
-/// Returns the control message with which `MSG_ERRQUEUE` reports that the port of a datagram is
-/// unreachable: a `struct sock_extended_err` and the address of the host that said so.
+/// Returns the `MSG_ERRQUEUE` control message for a datagram whose destination port is unreachable.
+/// It holds a `struct sock_extended_err` and the address of the reporting host.
 pub(super) fn for_undeliverable(datagram: &Datagram, ipv6: bool) -> Vec<u8> {
     let host = *datagram.destination.ip();
     let origin_type_code = if host == IPV6_LOOPBACK {

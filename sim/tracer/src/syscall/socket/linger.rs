@@ -5,7 +5,7 @@ use crate::net::SocketId;
 use crate::node::{File, Interruption, Object, Wait, WaitKey};
 use crate::syscall::{Action, Context, Fd, Handled, ok};
 
-/// Returns the socket that `fd` refers to and its linger time, if it has one.
+/// Returns the socket that `fd` refers to and its `SO_LINGER` timeout, if that option is set.
 pub(in crate::syscall) fn find_lingering(cx: &mut Context<'_>, fd: Fd) -> Option<(SocketId, u64)> {
     if !cx.node.network.uses_linger {
         return None;

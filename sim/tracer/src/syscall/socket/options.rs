@@ -38,7 +38,7 @@ fn has_level(socket: Emulated, level: i32) -> bool {
 }
 
 fn refuse(cx: &mut Context<'_>, level: i32, name: i32) -> Handled {
-    // Libraries such as Netty try this option at startup, and Linux before 4.18 lacks it too.
+    // Fail without a warning, as Linux before 4.18 does: Netty and others probe this at startup.
     if (level, name) == (SOL_UDP, libc::UDP_SEGMENT) {
         return fail(Errno::NOPROTOOPT);
     }
