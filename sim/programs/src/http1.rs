@@ -20,13 +20,13 @@ pub(crate) struct Head {
     pub(crate) is_persistent: bool,
     pub(crate) is_chunked: bool,
     pub(crate) is_compressed: bool,
-    /// The message's bytes up to its body.
+    /// The raw bytes of the start line and the headers.
     pub(crate) bytes: Vec<u8>,
 }
 
 #[derive(Debug)]
 pub(crate) enum Part<'a> {
-    /// A head other than that of an interim response, such as `103 Early Hints`.
+    /// The head of a message. Interim responses, such as `103 Early Hints`, are skipped.
     Head(Head),
     /// A piece of the body, without chunk framing.
     Body(&'a [u8]),
@@ -69,7 +69,7 @@ impl Decoder {
         self.state == State::UntilClose
     }
 
-    /// Ends the current message after its head, as is due for a response to `HEAD`.
+    /// Ends the current message after its head. Call this for a response to a `HEAD` request.
     pub(crate) fn skip_body(&mut self) {
         self.state = State::Sized(0);
     }
@@ -132,7 +132,8 @@ impl Decoder {
         }
     }
 
-    /// Returns the head in the buffer if that is complete and final, and moves on to its body.
+    /// Parses the buffered head and moves on to the body. Returns `None` if the head is incomplete,
+    /// or belongs to an interim (1xx) response.
     fn parse_head(&mut self) -> Result<Option<Head>, Expected> {
         let lines = self.buffer.split(|byte| *byte == b'\n').count();
         let (mut headers, mut head) = (vec![httparse::EMPTY_HEADER; lines], Head::default());
@@ -165,7 +166,7 @@ impl Decoder {
         Ok((self.state != State::Head).then_some(head))
     }
 
-    /// Returns how the end of a body is found (RFC 9112, section 6.3).
+    /// Returns the state for reading the body, according to its framing (RFC 9112, section 6.3).
     fn body_state(&self, status: u16, headers: &[Header<'_>]) -> Result<State, Expected> {
         match status {
             100 | 102..200 => return Ok(State::Head),

@@ -12,8 +12,8 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 const ARCHIVE_SUFFIXES: [&str; 4] = [".tar", ".tar.gz", ".tar.zst", ".tgz"];
-/// The bounds on the time that the health check of an image may take to pass. The lower one is the
-/// default of `ready.within`.
+/// The lower and upper bounds on the readiness timeout that is derived from an image's health
+/// check. The lower bound is the default of `ready.within`.
 const HEALTH_TIMEOUTS: [Span; 2] = [Span::secs(30), Span::secs(3600)];
 /// Docker's default for the timeout of one health check.
 const PROBE_TIMEOUT: Span = Span::secs(30);
@@ -25,9 +25,11 @@ fn split_tag<'a>(source: &'a str, directory: &Path) -> Option<(&'a str, Option<&
     candidates.find(|(path, _)| !path.is_empty() && host_path(directory.join(path)).exists())
 }
 
-/// Returns the value of `image` for a plan: an absolute path, or else the name of an image.
+/// Returns the `image` value to store in a plan: an absolute path if `source` refers to a file or a
+/// directory, and the unchanged image name otherwise.
 pub(crate) fn resolve(source: &str, scenario_dir: &Path) -> String {
-    // A directory such as `redis` is more likely to hold a service's configuration than its image.
+    // A directory counts only if it has an image layout. One named `redis`, for example, is more
+    // likely to hold that service's configuration.
     let is_image = |(path, _): (&str, _)| {
         let path = host_path(scenario_dir.join(path));
         path.join("oci-layout").exists() || path.join("manifest.json").exists()
@@ -78,7 +80,7 @@ pub(crate) fn of(program: &Program) -> Result<Option<Arc<Image>>, PlanError> {
     program.image.as_deref().map(load).transpose()
 }
 
-/// Returns the image of a program during a run, which has loaded all of its images at its start.
+/// Returns the image of a program. Call this only during a run, when all images are already loaded.
 pub(crate) fn loaded(program: &Program) -> Option<Arc<Image>> {
     of(program).expect("the run has loaded the image")
 }
@@ -92,8 +94,8 @@ pub(crate) fn complete_all(mut config: Config) -> Result<Config, PlanError> {
     Ok(config)
 }
 
-/// Returns a program whose `command` includes the entrypoint, and whose `command`, `ready` and
-/// `user` default to those of its image.
+/// Applies the image's defaults for `command`, `ready` and `user` to `program`, and prepends the
+/// entrypoint to `command`.
 pub(crate) fn complete(mut program: Program) -> Program {
     let Some(image) = loaded(&program) else { return program };
     let image = &image.config;
@@ -121,7 +123,7 @@ pub(crate) fn complete(mut program: Program) -> Program {
     program
 }
 
-/// Returns true if `word` comes from the image's commands, in which braces are literal.
+/// Returns true if `word` is in one of the image's commands. Its braces are then not placeholders.
 pub(crate) fn has_word(image: &Image, word: &String) -> bool {
     let config = &image.config;
     config.entrypoint.contains(word)
@@ -129,7 +131,7 @@ pub(crate) fn has_word(image: &Image, word: &String) -> bool {
         || config.health_check.as_ref().is_some_and(|check| check.command.contains(word))
 }
 
-/// Returns the number of the signal that stops a program, unless that is the default.
+/// Returns the stop signal that the program or its image sets, or `None` if neither sets one.
 pub(crate) fn stop_signal(program: &Program) -> Option<i32> {
     let own = program.stop_signal.clone();
     parse_signal(&own.or_else(|| loaded(program)?.config.stop_signal.clone())?)

@@ -13,7 +13,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 pub(crate) const PROPERTY: &str = "logs";
-/// The entry of `fail_on` that stands for any panic or uncaught exception that a program survives.
+/// A special `fail_on` entry that matches any panic or uncaught exception that a program survives.
 pub(crate) const ANY_PANIC: &str = "{panic}";
 const MAX_QUOTED_CHARS: usize = 400;
 

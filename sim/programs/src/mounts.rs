@@ -1,4 +1,4 @@
-//! Decides what the `mounts` of programs contain at first, and which of them nodes share.
+//! Decides the initial contents of the programs' `mounts`, and which mounts nodes share.
 
 use crate::config::{Config, Program, kind_of};
 use crate::needs::cache_root;
@@ -21,7 +21,8 @@ pub(crate) struct Resolved {
     pub(crate) mount: Mount,
     /// The digest of the host's files, for a bind mount.
     pub(crate) digest: Option<String>,
-    /// Whether this is a writable directory of one node that is small enough to copy for each run.
+    /// Whether the mount can go on the node's disk: a writable, unshared directory that is small
+    /// enough to copy for each run.
     pub(crate) fits_disk: bool,
 }
 
@@ -60,7 +61,7 @@ pub(crate) fn is_host_path(source: &str) -> bool {
     source.starts_with(['.', '/'])
 }
 
-/// Returns the name under which an archive has the files of a bind mount.
+/// Returns the name under which a bind mount's files are stored in an archive.
 pub(crate) fn packed_name(source: &str, (uid, gid): Owner) -> String {
     format!("{source} for {uid}:{gid}")
 }
@@ -88,7 +89,7 @@ pub(crate) fn resolve(config: &Config, roster: &Roster) -> Result<Vec<Resolved>,
     entries.iter().map(resolve).collect()
 }
 
-/// Returns the programs, each after those that it waits for.
+/// Returns the programs in dependency order, according to `after` and `after_start`.
 fn in_start_order(config: &Config) -> Vec<(&String, &Program)> {
     let (mut ordered, mut rest) = (Vec::new(), Vec::from_iter(&config.programs));
     while !rest.is_empty() {
@@ -115,7 +116,7 @@ fn resolve_entry(entry: &Entry<'_>, all: &[Entry<'_>], roster: &Roster) -> io::R
     (mount.target, mount.is_on_disk) = (entry.target.to_string(), entry.is_on_disk());
     if is_shared {
         mount.shared_name = Some(entry.source.to_string());
-        // Root can write to the files of any owner.
+        // Prefer a non-root writer as the owner, since root can write to the files of any owner.
         let writers = users.iter().filter(|user| user.is_writable()).map(|user| user.owner());
         let owners = writers.collect::<io::Result<Vec<_>>>()?;
         mount.owner = owners.into_iter().find(|(uid, _)| *uid != 0).unwrap_or_default();
@@ -143,8 +144,8 @@ fn resolve_entry(entry: &Entry<'_>, all: &[Entry<'_>], roster: &Roster) -> io::R
     Ok(Resolved { kind: entry.kind.into(), source: entry.source.into(), mount, digest, fits_disk })
 }
 
-/// Chooses the mount whose image initialises a named volume: the first whose image has files at the
-/// mount point, or else the first whose image has that directory.
+/// Chooses the mount whose image initialises a named volume. Prefers the first image that has files
+/// at the mount point, and then the first that has an empty directory there.
 fn find_provider<'a>(users: &[&'a Entry<'a>]) -> io::Result<&'a Entry<'a>> {
     let mut with_directory = None;
     for &user in users {
@@ -158,7 +159,7 @@ fn find_provider<'a>(users: &[&'a Entry<'a>]) -> io::Result<&'a Entry<'a>> {
     Ok(with_directory.unwrap_or(users[0]))
 }
 
-/// A process reads each source once, so all runs of a sweep have the same files.
+/// Loads a bind mount's files once per process, so that all runs of a sweep see the same files.
 fn load_copy(source: &str, owner: Owner) -> io::Result<Arc<HostCopy>> {
     static LOADED: Mutex<Vec<(String, Owner, Arc<HostCopy>)>> = Mutex::new(Vec::new());
     let mut loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);

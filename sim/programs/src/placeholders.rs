@@ -5,8 +5,8 @@ use crate::host::Run;
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
 
-/// Replaces the placeholders in `text` by their values on `node`. `{brace}` is an opening brace,
-/// and other braces are left alone.
+/// Replaces the placeholders in `text` by their values on `node`. `{brace}` expands to `{`. Braces
+/// that do not form a known placeholder are left alone.
 pub(crate) fn expand(text: &str, node: NodeId, run: &Run) -> String {
     let mut parts = text.split('{');
     let mut expanded = parts.next().unwrap_or_default().to_string();

@@ -14,7 +14,8 @@ use std::path::{Component, Path, PathBuf};
 use std::rc::Rc;
 
 pub(crate) const PLACE: &str = "/squall-project";
-/// The key of `[config]` with an archive, or with a project other than the working directory.
+/// The `[config]` key that names an archive, or a project directory other than the working
+/// directory, to take files from.
 pub(crate) const SOURCE_KEY: &str = "files_from";
 
 thread_local! {
@@ -62,12 +63,12 @@ pub(crate) fn directory() -> PathBuf {
 
 /// Returns the project directory and its ancestors, as pairs of (path in plans, real path).
 fn places() -> Vec<(PathBuf, PathBuf)> {
-    // The names have no digit, because the cause of a failure omits every word with one.
+    // Repeat `-up` rather than use a number, because failure causes omit words that contain digits.
     let name = |level| format!("{PLACE}{}", "-up".repeat(level));
     directory().ancestors().enumerate().map(|(up, path)| (name(up).into(), path.into())).collect()
 }
 
-/// Returns the absolute path that the project's host has for a path of a plan or a scenario.
+/// Converts a path from a plan or a scenario to an absolute path on the project's original host.
 pub(crate) fn real_path(path: impl AsRef<Path>) -> PathBuf {
     let path = path.as_ref();
     match places().into_iter().find(|(place, _)| path.starts_with(place)) {
@@ -76,12 +77,12 @@ pub(crate) fn real_path(path: impl AsRef<Path>) -> PathBuf {
     }
 }
 
-/// Applies [`real_path`] to a word of a command if that is a path in the project.
+/// Applies [`real_path`] to a command word that is a project path. Other words are unchanged.
 pub(crate) fn real_word(word: &str) -> String {
     if word.starts_with(PLACE) { real_path(word).display().to_string() } else { word.to_string() }
 }
 
-/// Returns the path at which this process can open a path of a plan or a scenario.
+/// Converts a path from a plan or a scenario to one that this process can open.
 pub(crate) fn host_path(path: impl AsRef<Path>) -> PathBuf {
     let real = real_path(path);
     archive().map(|archive| archive.locate(&real)).unwrap_or(real)
@@ -98,7 +99,7 @@ pub(crate) fn plan_path(path: &Path) -> String {
     let mut real = PathBuf::new();
     for component in real_path(path).components() {
         real.push(component);
-        // A link through `..` could lead out of the directory that nodes see.
+        // Resolve `..`, and symlinks through `..`, which could leave the directory that nodes see.
         let leads_up = |target: PathBuf| target.starts_with("..") && is_outside(&real);
         if component == Component::ParentDir || real.read_link().is_ok_and(leads_up) {
             real = canonicalize(&real).unwrap_or(real);
@@ -111,7 +112,7 @@ fn is_outside(path: &Path) -> bool {
     canonicalize(path).is_ok_and(|target| !target.starts_with(directory()))
 }
 
-/// Like [`plan_path`], but gives all names of a file the same result.
+/// Like [`plan_path`], but resolves all symlinks, so that every path to a file has the same result.
 pub(crate) fn canonical_plan_path(path: &Path) -> io::Result<String> {
     Ok(move_to_place(&canonicalize(path)?, path.is_relative()))
 }
@@ -125,7 +126,8 @@ fn move_to_place(real: &Path, may_be_outside: bool) -> String {
     real.display().to_string()
 }
 
-/// Returns the tracer's settings for a run whose configurations have the JSON text `text`.
+/// Returns the tracer's host file settings. `text` is the JSON of all of the run's configurations,
+/// and only the project directories that it mentions are mounted.
 pub(crate) fn host_files(text: &str) -> HostFiles {
     let mut project_mounts = places();
     project_mounts.retain(|(place, _)| text.contains(&*place.to_string_lossy()));

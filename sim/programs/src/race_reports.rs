@@ -9,7 +9,7 @@ use squall::sorted::VecMap;
 use squall_tracer::ipc::{JobId, Output, Stream};
 
 const GO_HEADER: &str = "WARNING: DATA RACE\n";
-/// The start of ThreadSanitizer's header line, and the longer of the two headers.
+/// The start of ThreadSanitizer's header line. It is longer than `GO_HEADER`.
 const SANITIZER_HEADER: &str = "WARNING: ThreadSanitizer: data race (pid=";
 const FOOTER: &str = "==================\n";
 /// A report that has no footer after this many bytes counts as complete.

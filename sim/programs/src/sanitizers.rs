@@ -13,7 +13,7 @@ pub(crate) fn undefined_behaviour_file(line: &str) -> Option<&str> {
     let mut parts = location.rsplitn(3, ':');
     let has_position = parts.by_ref().take(2).all(|number| number.parse::<u32>().is_ok());
     let file = parts.next()?;
-    // A log line that begins with a time has two colons too.
+    // Reject a timestamp such as `12:34:56`, which also has two colons.
     let is_path = !file.contains(' ') && !file.ends_with(|last: char| last.is_ascii_digit());
     (has_position && is_path).then_some(file)
 }

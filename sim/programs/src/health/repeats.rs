@@ -16,7 +16,7 @@ const MAX_TRACKED: usize = 8192;
 const MAX_LISTED: usize = 10;
 const MAX_QUOTE_CHARS: usize = 200;
 
-/// The templates of all output, by which a sweep compares failing runs with passing ones.
+/// The templates of all output lines. A sweep uses them to compare failing runs with passing ones.
 #[derive(Default)]
 pub(crate) struct Templates(pub(super) VecSet<String>);
 
@@ -34,13 +34,13 @@ impl Templates {
     }
 }
 
-/// The lines of each node, by their text without numbers.
+/// Counts each node's log lines. The key is the node and the line's text without its numbers.
 #[derive(Default)]
 pub(crate) struct Repeats(VecMap<(NodeId, String), RepeatedLine>);
 
 impl Repeats {
     pub(crate) fn record(&mut self, node: NodeId, line: &str) {
-        // An indented line continues the one before it, as a stack frame does.
+        // Skip indented lines, such as stack frames: they continue the previous line.
         if line.is_empty() || line.starts_with([' ', '\t']) {
             return;
         }

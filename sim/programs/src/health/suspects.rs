@@ -1,4 +1,4 @@
-//! Failures that count only if the same run without faults, the control, does not have them.
+//! Failures that count only if they do not occur in the control: the same run without faults.
 
 use super::availability::{Availability, format_seconds};
 use super::{LateFailure, Moment, Timeline};
@@ -26,7 +26,7 @@ pub(crate) enum Topic {
 pub(crate) struct Suspect {
     pub(crate) topic: Topic,
     pub(super) failure: LateFailure,
-    /// The failure without any mention of faults.
+    /// A description of the failure that does not mention faults.
     pub(super) summary: String,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    /// Collects a run's findings, and the name of a route or test that has no verdict, if any.
+    /// Collects a run's findings. Also names a route or test that has no verdict, if there is one.
     pub(super) fn collect(
         run: &Run,
         (plan, config): (&Plan, &Config),
@@ -90,7 +90,8 @@ impl Findings {
         (findings, unjudged)
     }
 
-    /// A program that exits with 0 after a fault has either finished its work, or has given up.
+    /// Adds a suspect for each program that exited with 0 after the first fault. Such a program may
+    /// have finished its work, or may have given up.
     fn add_jobs(&mut self, run: &Run, timeline: &Timeline) {
         let exits = &run.health().exits;
         let running = run.roster.nodes().filter(|node| !exits.completed.contains(node));
@@ -114,7 +115,7 @@ impl Findings {
 }
 
 impl Suspect {
-    /// Makes the failure the run's violation, without the warnings that are its symptoms.
+    /// Makes this failure the run's violation, and removes the warnings that it explains.
     pub(crate) fn confirm(self, outcome: &mut Outcome) {
         let symptoms = [Waiver::IdleNodes, Waiver::RecoveryUnchecked].map(Waiver::name);
         outcome.oversights.retain(|it| !symptoms.contains(&it.reason.as_str()));

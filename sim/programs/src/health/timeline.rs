@@ -1,4 +1,4 @@
-//! The times of a run's faults, against which the evidence of the run is judged.
+//! When a run's faults began and ended. The health checks judge the run relative to these times.
 
 use crate::config::Config;
 use crate::host::Run;

@@ -1,5 +1,5 @@
-//! Reads the reports with which Python's standard library ends a handler, a callback or a child
-//! process. Their first line alone proves no bug: the exception may only mean that a peer has gone.
+//! Parses the tracebacks that Python's standard library prints when a handler, a callback or a
+//! child process fails. A header alone proves no bug: the cause may be a lost connection.
 
 const HEADERS: [&str; 5] = [
     // socketserver, before and since Python 3.9
@@ -10,7 +10,7 @@ const HEADERS: [&str; 5] = [
     "Fatal error: protocol.",
     "Unhandled exception in client_connected_cb",
 ];
-/// The exceptions of a lost connection, or of a request to stop.
+/// The exceptions that indicate a lost connection or a request to stop, rather than a bug.
 const ROUTINE: [&str; 13] = [
     "BrokenPipeError",
     "ConnectionAbortedError",
@@ -38,7 +38,7 @@ pub(super) struct TracebackReader {
 }
 
 impl TracebackReader {
-    /// Returns the header and the exception if `line` ends the report of a bug.
+    /// Returns the report's header and exception if `line` ends a traceback that indicates a bug.
     pub(super) fn read(&mut self, line: &str) -> Option<String> {
         let is_multiprocessing = line.starts_with("Process ") && line.ends_with(':');
         if is_multiprocessing || HEADERS.iter().any(|header| line.contains(header)) {
@@ -59,7 +59,8 @@ impl TracebackReader {
     }
 }
 
-/// Returns true if `line` begins with the name of a class. Other threads may log in between.
+/// Returns true if `line` begins with a class name, as the last line of a traceback does. This
+/// tells it apart from lines that other threads log in the middle of the traceback.
 fn is_exception(line: &str) -> bool {
     let name = line.split_once(": ").map_or(line, |(name, _)| name);
     name.chars().all(|it| it.is_alphanumeric() || "._<>".contains(it))

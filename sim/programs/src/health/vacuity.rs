@@ -12,7 +12,7 @@ use squall::engine::scenario::protocol_info::ASSERTIONS;
 use squall::engine::sim::{Progress, ProtocolWarning};
 use squall::prelude::NodeId;
 
-/// Returns the first reason for which the run has tested nothing.
+/// Returns a warning if the run has tested nothing, with the first reason that applies.
 pub(super) fn warning(
     run: &Run,
     config: &Config,
@@ -27,7 +27,7 @@ pub(super) fn warning(
     let has_drivers = run.cluster().has_commands(CommandPurpose::Driver);
     let (code, sentence) = if !has_drivers && !external.routes.is_empty() {
         let mut samples = table.rows.values().flat_map(|row| &row.samples);
-        // What services send while they start, such as a migration, is no load.
+        // Requests that services send during startup, such as migrations, do not count as load.
         let started = run.cluster().last_boot().max(run.calm_start);
         let has_own_load = samples.any(|it| it.is_served && it.sent > started);
         if external.has_success() || has_own_load || has_checks(run, config, outcome) {
@@ -62,7 +62,7 @@ fn describe_failed_load(run: &Run, config: &Config, table: &Table) -> Option<Str
     let Some(((_, route), row)) =
         rows().max_by_key(|((_, it), row)| (*it != Route::Connect, row.samples.len()))
     else {
-        // A driver beside a program can reach it through files and Unix sockets.
+        // A driver on the same node as a program can reach it through files and Unix sockets.
         let has_program = |node: NodeId| {
             config.programs.get(kind_of(node, &run.roster)).is_some_and(|it| it.may_have_command())
         };
@@ -81,8 +81,8 @@ fn describe_failed_load(run: &Run, config: &Config, table: &Table) -> Option<Str
     }
 }
 
-/// Returns true if a run has checked more than that its programs stay up. Exit statuses count as a
-/// check if all programs have finished, or if only one remains and there are no ports.
+/// Returns true if a run has checked something besides its programs staying up. Exit statuses count
+/// as a check if all programs have finished, or if only one is still running and none has a port.
 fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
     let mut patterns = config.programs.values().flat_map(|program| &program.fail_on);
     let has_assertions = outcome.standings.iter().any(|status| {

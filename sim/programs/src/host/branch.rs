@@ -17,7 +17,7 @@ const MAX_OUTPUT: usize = 64 << 20;
 /// The directories in which a node does not see the host's files.
 const PRIVATE_DIRECTORIES: [&str; 4] = ["/run", "/srv", "/tmp", "/var"];
 
-/// What the command and the programs of its node have printed.
+/// Captures the output of the user's command, and of the other programs on its node.
 pub(super) struct CommandTap {
     pub(super) node: NodeId,
     job: JobId,
@@ -29,7 +29,7 @@ pub(super) struct CommandTap {
 }
 
 impl CommandTap {
-    /// Removes everything about the command from a response, so that no check judges the command.
+    /// Removes the command's output and process events from `response`, so that no check sees them.
     pub(super) fn intercept(&mut self, node: NodeId, response: &mut Response) {
         if node != self.node {
             return;
@@ -119,7 +119,8 @@ fn find_scenario_file(word: &str, program: &Program, config: &Config, run: &Run)
     words.find(|other| is_same(Path::new(other))).cloned()
 }
 
-/// Returns the word with which a node starts a program of its own `PATH`, or of the user's.
+/// Resolves a program name for a node. Returns the bare name if the program is on the node's own
+/// `PATH`, and its absolute path if it is only on the user's `PATH`.
 fn find_program(name: &str) -> Result<String, PlanError> {
     let Some(path) = locate_on_user_path(name) else {
         return check_installed(name).map(|()| name.to_string());

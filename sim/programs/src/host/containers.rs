@@ -1,5 +1,5 @@
-//! The state of a run's containers: their mounts, their shared networks, and whether the next boot
-//! of each restarts or recreates it.
+//! The state of a run's containers: their mounts, their shared networks, and whether each container
+//! is restarted or recreated at its next boot.
 
 use crate::address::Addresses;
 use crate::config::{Config, Program, Shutdown, initial_nodes_of, kind_of};
@@ -13,17 +13,17 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 pub(crate) struct Containers {
     mounts: Vec<Resolved>,
-    /// The settings of each existing container, and how its current or last boot is shut down.
+    /// Each existing container's settings, and the kind of shutdown that ends its latest boot.
     existing: VecMap<NodeId, (Program, Shutdown)>,
     groups: Vec<Group>,
-    /// The number of times that a port of a group has got a new owner.
+    /// How many times a port in any `Group` has been bound by a new owner.
     pub(super) port_changes: u32,
 }
 
 /// A node and its sidecars.
 struct Group {
     members: Vec<NodeId>,
-    /// The member that has last bound each port. The flag is true for TCP.
+    /// The member that last bound each port. The key is the port number and whether it is TCP.
     ports: VecMap<(u16, bool), NodeId>,
 }
 
@@ -48,7 +48,8 @@ impl Containers {
         self.mounts.iter().any(|it| it.mount.shared_name.is_some())
     }
 
-    /// Completes the container of a booting node. New settings recreate it, as they do in Compose.
+    /// Fills in the mounts and restart flags of a booting node's `container`. As in Compose, a
+    /// container whose settings have changed is recreated rather than restarted.
     pub(crate) fn boot(
         &mut self,
         node: NodeId,

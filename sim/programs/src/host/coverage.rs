@@ -4,7 +4,8 @@ use super::Run;
 use squall::code_coverage::{Block, CodeCoverage, Collector};
 use squall_tracer::ipc::Request;
 
-/// Ends the measurement, so that the epilogue's probes cover nothing.
+/// Passes the run's coverage to the collector, if there is one. This ends the measurement, so the
+/// epilogue's probes add no coverage.
 pub(crate) fn collect(run: &Run) {
     let Some(collector) = Collector::current() else { return };
     let mut request = Request::default();

@@ -54,7 +54,7 @@ fn format_node(dump: &NodeDump, lines: &mut Vec<String>) {
     }
 }
 
-/// Lists each distinct stack once, below the threads that have it.
+/// Lists each distinct stack once, under the names of the threads that share it.
 fn format_stacks(stacks: &[Stack], lines: &mut Vec<String>) {
     const MAX_OWNERS: usize = 4;
     let abridged: Vec<Vec<String>> = stacks.iter().map(|it| abridge(&it.frames)).collect();
@@ -71,8 +71,8 @@ fn format_stacks(stacks: &[Stack], lines: &mut Vec<String>) {
     }
 }
 
-/// If a process crashed in a run that fails with a crash's property, adds the stack to the message
-/// and writes the core. Returns the lines that say how to open the core.
+/// If a process crashed and the run violates one of `CRASH_PROPERTIES`, adds the stack to the
+/// violation's message and writes the core. Returns the lines that say how to open the core.
 pub(crate) fn report_crash(run: &Run, outcome: &mut Outcome) -> Vec<String> {
     let (Ending::Violated(violation), Some((node, crash))) =
         (&mut outcome.ending, run.last_crash.take())
@@ -100,7 +100,8 @@ pub(crate) fn report_crash(run: &Run, outcome: &mut Outcome) -> Vec<String> {
     lines
 }
 
-/// If a command has timed out in a run without programs, adds what it waits for to the message.
+/// If a command has timed out in a run without programs, adds the stacks of the blocked threads to
+/// the violation's message.
 pub(crate) fn report_blocked(run: &Run, config: &Config, outcome: &mut Outcome) {
     let Ending::Violated(violation) = &mut outcome.ending else { return };
     if violation.reason != "timeout" || config.programs.values().any(Program::may_have_command) {
@@ -123,7 +124,7 @@ pub(crate) fn report_blocked(run: &Run, config: &Config, outcome: &mut Outcome) 
     }
 }
 
-/// Formats the innermost frames on one line, up to `main` and without those of the runtime.
+/// Formats the innermost frames on one line. Stops at `main`, and omits runtime frames.
 pub(super) fn summarize_stack(stack: &[Frame]) -> String {
     let mut frames: Vec<&Frame> = stack.iter().filter(|frame| !is_runtime(frame)).collect();
     let is_main = |frame: &&Frame| {

@@ -53,8 +53,8 @@ impl Unfinished {
         !self.faults.is_empty() || self.has_network_faults
     }
 
-    /// Returns the inputs that complete the syncs and end the clients' connections. A server may
-    /// serve only a few connections at a time.
+    /// Returns the inputs that complete the pending syncs and close the clients' connections. Left
+    /// open, those connections could keep the probes out of a server that accepts only a few.
     fn finish(&self) -> Vec<Input> {
         let syncs = self.syncs.iter().map(|id| Input::SyncDone { id: *id, ok: true });
         syncs.chain(self.clients.iter().map(|id| Input::Client(*id, ClientAction::Close))).collect()
@@ -74,7 +74,7 @@ pub(crate) struct Epilogue<'r> {
     /// The time of the latest step of each node that is up.
     last_steps: VecMap<NodeId, Span>,
     wakes: VecMap<NodeId, Span>,
-    /// The inputs on their way, by arrival time and node.
+    /// The inputs in flight, keyed by arrival time and receiving node.
     pending: VecMap<(Span, NodeId), Vec<Input>>,
 }
 
@@ -128,7 +128,7 @@ impl<'r> Epilogue<'r> {
         EventId(self.event.0 - 1)
     }
 
-    /// Repeats `ready.http` and `ready.command` until they pass, or fail for `timeout`.
+    /// Repeats the `ready.http` and `ready.command` probes until they pass or `timeout` expires.
     pub(crate) fn repeat_probes(&mut self, timeout: Span) {
         for (node, program) in self.programs.iter_mut() {
             program.repeat_probe(timeout);
@@ -152,7 +152,7 @@ impl<'r> Epilogue<'r> {
     }
 
     /// Runs the node that is due next, and returns its response. If no node is due by `until`,
-    /// advances the time to that and returns `None`.
+    /// advances the time to `until` and returns `None`.
     pub(crate) fn step(&mut self, until: Time) -> Option<Response> {
         let wakes = self.wakes.iter().map(|(node, at)| (*at, *node));
         let next = self.pending.keys().next().copied().into_iter().chain(wakes).min();
@@ -174,7 +174,7 @@ impl<'r> Epilogue<'r> {
         }
         let mut response = self.run.machine(node).run_after_end(self.run, inputs);
         if let Some(tracker) = self.tracker {
-            // The watchdog stays idle, as it has been since the run's last event.
+            // This call puts the watchdog back into its idle state. No history is checked here.
             tracker.checks_history();
         }
         match self.programs.get_mut(&node).map(|it| it.observe(self.run, monotonic, &mut response))

@@ -2,7 +2,7 @@
 
 use squall_tracer::ipc::Frame;
 
-/// The beginnings of the names of the functions in Go's and Rust's runtimes.
+/// The name prefixes of the functions in Go's and Rust's runtimes.
 const RUNTIME_FUNCTIONS: [&str; 13] = [
     "runtime.",
     "internal/",
@@ -18,7 +18,7 @@ const RUNTIME_FUNCTIONS: [&str; 13] = [
     "panic_abort::",
     "rust_",
 ];
-/// The beginnings of the file names of libc, the JVM and `CPython`.
+/// The file name prefixes of libc, the JVM and `CPython`.
 const RUNTIME_FILES: [&str; 7] =
     ["libc.so", "libjvm.so", "libjli.so", "libjava.so", "libnio.so", "libpython", "python3"];
 
@@ -48,7 +48,7 @@ pub(super) fn innermost_function(stack: &[Frame]) -> Option<&str> {
     Some(&function[..end.unwrap_or(function.len())])
 }
 
-/// Keeps one round of each cycle of frames that occurs at least three times in a row.
+/// Collapses recursion: a cycle of frames that occurs three or more times in a row is listed once.
 pub(super) fn fold_recursion(mut frames: &[String]) -> Vec<String> {
     const MAX_CYCLE: usize = 8;
     let mut folded = Vec::new();

@@ -10,7 +10,7 @@ use squall::prelude::*;
 use squall::sorted::VecMap;
 use squall_tracer::ipc::{self, Boot, CodePoint, Response};
 
-/// A point of one kind of node.
+/// Tracks one yield point or preemption point across all nodes of one kind.
 struct PointUse {
     kind: String,
     point: CodePoint,
@@ -23,7 +23,7 @@ pub(crate) struct Interleaving {
     /// Whether the protocol has the table `limits`, which `maelstrom` lacks.
     has_limits: bool,
     pub(crate) script: Option<DelayScript>,
-    /// The delays so far. They are collected only if the plan has a script.
+    /// The thread delays so far. They are collected only if the plan has a delay script.
     pub(crate) delays: Vec<ThreadDelay>,
     boots: VecMap<NodeId, u32>,
     points: Vec<PointUse>,
@@ -35,7 +35,8 @@ impl Interleaving {
         Interleaving { has_limits: stdout != StdoutUse::Messages, script, delays, boots, points }
     }
 
-    /// Records the points of a node that is about to boot, and gives it its part of the script.
+    /// Registers a booting node's yield and preemption points. Also copies the entries of the delay
+    /// script that apply to this boot into `boot`.
     pub(crate) fn prepare_boot(&mut self, node: NodeId, boot: &mut Boot, roster: &Roster) {
         let kind = kind_of(node, roster);
         boot.settings_table = self.has_limits.then(|| format!("[config.programs.{kind}]"));
@@ -86,8 +87,9 @@ impl Interleaving {
         }
     }
 
-    /// Returns a warning for each point that has had no effect. A run that has failed may have
-    /// ended before it reached a point, and a yield point is needed only when a thread spins.
+    /// Returns a warning for each point that was not found or never reached. An unreached point is
+    /// not reported if the run failed, since it may have ended early. An unreached yield point is
+    /// never reported, since it is needed only when a thread spins.
     pub(crate) fn warnings(&self, has_passed: bool) -> Vec<ProtocolWarning> {
         let mut warnings = Vec::new();
         for PointUse { kind, point, is_yield_point, is_found, is_reached } in &self.points {

@@ -1,5 +1,5 @@
-//! Passes the faults of files and syscalls to the tracer: `damage`, `exhaust`, `stall`, and the
-//! read and write errors of `disk`.
+//! Passes file and syscall faults to the tracer: `damage`, `exhaust`, `stall`, and the read and
+//! write errors of `disk`.
 
 use super::machine::KernelActivity;
 use super::{Machine, Run};
@@ -8,7 +8,7 @@ use squall::engine::scenario::fault::{Damage, DamageAction, KindSpec, SyscallCla
 use squall_tracer::ipc::{self, Input, SyscallFault};
 use std::num::NonZeroU32;
 
-/// Applies `notice`, or returns `None` if its fault is of another kind.
+/// Applies `notice`. Returns `None` if this module does not handle that kind of fault.
 pub(super) fn apply(
     machine: &mut Machine,
     run: &Run,

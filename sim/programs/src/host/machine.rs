@@ -60,11 +60,11 @@ pub(crate) struct Machine {
     pub(crate) is_disk_full: bool,
     /// The value of [`Request::rare_sites`] in the next request.
     pub(crate) rare_sites: Option<RareSites>,
-    /// The command that is the node's program, if that was running at the latest machine input.
+    /// The job id of the node's program, if it was running at the latest `MachineInput`.
     pub(super) program_job: Option<JobId>,
-    /// The fault inputs from before the first boot, which are sent right after that boot.
+    /// Fault inputs that arrived before the first boot. They are sent right after that boot.
     early_faults: Vec<Input>,
-    /// The active faults of files and syscalls that have had an effect.
+    /// The plan indices of the active file and syscall faults that have had an effect.
     pub(super) effective_faults: Vec<u32>,
     pub(crate) network: NetworkFaults,
     pub(crate) unfinished: Unfinished,
@@ -72,8 +72,8 @@ pub(crate) struct Machine {
     /// Whether the node has written to a disk that can lose power.
     pub(super) has_written: bool,
     ended_commands: u64,
-    /// The result of [`Machine::crash_states`] since the last tracer request, with its monotonic
-    /// time.
+    /// The cached result of [`Machine::crash_states`], with its monotonic time. The next tracer
+    /// request clears it.
     surveyed: Option<(u64, CrashStates)>,
 }
 
@@ -246,8 +246,8 @@ impl Machine {
         KernelActivity { packets, wake, note, ..KernelActivity::default() }
     }
 
-    /// Applies a fault of files or syscalls, also without power. `reason` explains why the fault
-    /// has had no effect, in case the tracer says so.
+    /// Applies a file or syscall fault, even if the machine is powered off. `reason` is the
+    /// explanation to report if the fault has had no effect.
     pub(super) fn inject(
         &mut self,
         run: &Run,
@@ -285,7 +285,7 @@ impl Machine {
         KernelActivity { note, writes_lost, ..KernelActivity::default() }
     }
 
-    /// Lists the states that a crash would leave now, with at most `limit` power losses.
+    /// Lists the disk states that a crash could leave now, trying at most `limit` power losses.
     pub(super) fn crash_states(&mut self, run: &Run, limit: u32) -> CrashStates {
         let now = self.clock.monotonic;
         if let Some((_, states)) = self.surveyed.as_ref().filter(|(at, _)| *at == now) {
@@ -342,7 +342,7 @@ impl Machine {
     fn request(&mut self, run: &Run, inputs: Vec<Input>, paused: bool) -> Response {
         let mut request = self.new_request();
         (request.paused, request.rare_sites) = (paused, self.rare_sites.take());
-        // `run_start` has its largest value only before time 0, when no fault can begin.
+        // `run_start` is `u64::MAX` only before time 0, when no fault can begin.
         request.stops_before_changes = run.has_change_steps && self.run_start != u64::MAX;
         request.inputs = self.deferred.drain(..).chain(inputs).collect();
         request.inputs.append(&mut self.early_faults);

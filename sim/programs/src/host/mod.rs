@@ -92,8 +92,8 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
         self.run.error().map_or(Ok(()), |error| Err(HostError(error.0)))
     }
 
-    /// Drops the node's state. Its processes are killed by the following [`Host::run_machine`]
-    /// call. At the end of a run there is no such call, and they run on in the epilogue.
+    /// Drops the node's state. The following [`Host::run_machine`] call kills its processes. At the
+    /// end of a run there is no such call, so the processes keep running in the epilogue.
     fn crash(&mut self, node: NodeId) {
         if let Some(mut state) = self.nodes[node.index()].take() {
             P::process(&mut state).hand_over();

@@ -17,18 +17,18 @@ use std::net::Ipv4Addr;
 /// The network faults that are active on one machine.
 #[derive(Default)]
 pub(crate) struct NetworkFaults {
-    /// The faults by their index in the plan, each with how often it has had an effect.
+    /// The faults, keyed by their index in the plan. Each has a count of its effects so far.
     active: VecMap<u32, (Active, u32)>,
-    /// The version of the address table that the tracer last received, or `None` if its rules must
-    /// be resent in any case.
+    /// The version of the address table that the tracer last received. `None` forces the network
+    /// rules to be resent.
     version: Option<u32>,
-    /// Descriptions of effects, for the node's next event.
+    /// Descriptions of the faults' effects, to be added as notes to the node's next event.
     pub(crate) notes: Vec<String>,
 }
 
 enum Active {
     Connection(Connection),
-    /// A DNS fault. With `stale`, it includes the records as they were when it began.
+    /// A DNS fault. If it sets `stale`, the string holds the records from when the fault began.
     Dns(Dns, Option<String>),
 }
 
@@ -62,7 +62,8 @@ pub(super) fn apply_dns(
     toggle(machine, run, notice, Active::Dns(table, records), "no name was looked up")
 }
 
-/// Gives a stopped node its new address when the fault begins, and updates its name at the end.
+/// Gives a stopped node a new address when the fault begins. When the fault ends, makes the node's
+/// name resolve to that address.
 pub(super) fn apply_address(
     machine: &mut Machine,
     run: &Run,
@@ -129,7 +130,7 @@ fn describe_connections(table: &Connection, node: NodeId, run: &Run) -> Connecti
 }
 
 impl NetworkFaults {
-    /// Adds the current rules to a tracer request if the node's stack does not have them.
+    /// Adds the current network rules to `inputs`, unless the node's network stack is up to date.
     pub(super) fn add_rules(&mut self, node: NodeId, run: &Run, inputs: &mut Vec<Input>) {
         let boot = inputs.iter().rposition(|input| matches!(input, Input::Boot(_)));
         let version = Some(run.addresses.borrow().version() + run.containers.borrow().port_changes);

@@ -3,11 +3,11 @@
 use squall::prelude::Unsynced;
 use squall_tracer::ipc::{Input, Losses, Survival, UnsyncedWrite};
 
-/// The largest number of changes in each list of the trace note of a power loss.
+/// The maximum number of entries in each list (torn, lost, survived) of a power loss's trace note.
 const MAX_LISTED: usize = 6;
 
-/// Returns the tracer input for a crash, or `None` if it is a SIGKILL. `Random` has the outcomes of
-/// revision 0.
+/// Returns the tracer input for a crash, or `None` if it is a SIGKILL. `Random` picks only among
+/// the outcomes that faults with `revision = 0` can have.
 pub(super) fn for_setting(unsynced: Unsynced, seed: u64) -> Option<Input> {
     let survival = match unsynced {
         Unsynced::Keep => return None,
@@ -29,7 +29,8 @@ pub(super) fn for_any_outcome(outcome: Option<Vec<u64>>, seed: u64) -> Option<In
     if let Some(choices) = outcome {
         return Some(Input::PowerLossAs(choices));
     }
-    // `Any` includes the other kinds, but would rarely select their outcomes among many writes.
+    // `Any` can produce the other variants' outcomes too, but rarely does if there are many
+    // unsynced writes. Those variants therefore get their own share.
     let survival = match seed % 12 {
         0..3 => return None,
         3..5 => Survival::None,

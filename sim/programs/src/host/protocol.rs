@@ -73,12 +73,12 @@ pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
         operation
     }
 
-    /// Implements `Host::extra_final_reads`.
+    /// Returns the final reads that the configuration adds. Implements `Host::extra_final_reads`.
     fn extra_final_reads(_: &Self::Shared, _: &HistoryOf<Self>) -> Vec<OperationOf<Self>> {
         Vec::new()
     }
 
-    /// Implements `Host::adapt_final_operation`.
+    /// Adjusts a final read or a recovery probe. Implements `Host::adapt_final_operation`.
     fn adapt_final_operation(
         _: &Self::Shared,
         operation: OperationOf<Self>,

@@ -53,7 +53,7 @@ pub(crate) struct Run {
     /// The cause of the latest violation of the property `runs`, such as a program's panic message.
     /// Sweeps use the cause to tell apart crashes that have the same reason code.
     pub(crate) failure_cause: RefCell<Option<String>>,
-    /// [`Response::exit_delay`] of the latest response with an exit.
+    /// How long stalls delayed the latest exit, in nanoseconds. See [`Response::exit_delay`].
     pub(crate) exit_delay: Cell<u64>,
     /// Maps the properties `drivers` and `final-checks` to the first command that violated each.
     pub(crate) failed_commands: RefCell<VecMap<&'static str, String>>,
@@ -63,12 +63,12 @@ pub(crate) struct Run {
     pub(crate) has_chaos: bool,
     pub(crate) log_patterns: Rc<LogPatterns>,
     pub(crate) has_prelude: bool,
-    /// Whether each change to a file is a step of its node, before which a fault can begin.
+    /// Whether each file change counts as a step of its node, so that a fault can begin before it.
     pub(crate) has_change_steps: bool,
     /// Whether the engine measures the time under faults. It does so only for
     /// `checks.wait_for_ready`.
     pub(crate) measures_fault_time: bool,
-    /// Whether `checks.allow` has `unexpected-exit`, so that a crash needs no replacement.
+    /// Whether `checks.allow` has `unexpected-exit`. If so, a crashed process need not be replaced.
     pub(crate) allows_exits: bool,
     pub(crate) response_limits: Option<ResponseLimits>,
     /// The kind of node and the port to which built-in clients connect.
@@ -76,7 +76,7 @@ pub(crate) struct Run {
     health: RefCell<Health>,
     external: RefCell<ExternalClient>,
     interleaving: RefCell<Interleaving>,
-    /// The command that `squall inspect` runs, once that has started.
+    /// Captures the output of the command that `squall inspect` runs. `None` until it has started.
     pub(super) command_tap: RefCell<Option<CommandTap>>,
     /// The latest process that a signal such as SIGSEGV has killed.
     pub(super) last_crash: RefCell<Option<(NodeId, Crash)>>,
@@ -96,7 +96,7 @@ pub(crate) struct Run {
     warnings: RefCell<VecSet<(NodeId, Warning)>>,
     /// The first error, which ends the run without a verdict.
     error: OnceCell<PlanError>,
-    /// The description of the loop that has ended the run, in which case `error` is set too.
+    /// Describes the loop that hit the tracer's step limit. If this is set, so is `error`.
     pub(crate) step_limit: OnceCell<String>,
     console_tap: Option<ConsoleTap>,
     hang_info: Arc<HangInfo>,
@@ -190,18 +190,18 @@ impl Run {
         })
     }
 
-    /// Lets `tracker` diagnose a hang, and tells it of the progress within long requests.
+    /// Lets `tracker` diagnose a hang, and reports progress to it during long tracer requests.
     pub(crate) fn connect_tracker(&self, tracker: &Rc<dyn HandlerTracker>) {
         tracker.set_diagnosis(self.diagnosis());
         self.tracer.borrow_mut().tracker = Some(tracker.clone());
     }
 
-    /// Announces that other runs are likely to differ from this one from here on.
+    /// Tells the tracer that other runs are likely to diverge here, so that it can take snapshots.
     pub(crate) fn expect_branches(&self) {
         self.tracer.borrow_mut().expect_branches();
     }
 
-    /// Makes what containers have written before time 0 durable, at their next request.
+    /// Queues a disk sync for each booted container, so that its writes before time 0 are durable.
     pub(crate) fn sync_containers(&self, config: &Config) {
         for node in self.roster.nodes().filter(|node| self.machine(*node).is_booted()) {
             if config.programs.get(kind_of(node, &self.roster)).is_some_and(|it| it.has_image()) {
@@ -230,7 +230,8 @@ impl Run {
         self.interleaving.borrow_mut()
     }
 
-    /// Decides whether drivers must go on for `checks.responds_within`. Call this when one exits.
+    /// Decides whether `checks.responds_within` needs more requests from the repeating drivers.
+    /// Call this when a driver exits.
     pub(crate) fn update_demand(&self) {
         let Some(limits) = self.response_limits else { return };
         if self.cluster().is_repeating_drivers() {
@@ -246,8 +247,8 @@ impl Run {
         (kind == kind_of(node, &self.roster)).then_some(*port)
     }
 
-    /// Returns the function in which the latest crash on `node` happened, if `status` is that of
-    /// the crashed process, or of a shell that has passed on its signal.
+    /// Returns the function in which the latest crash on `node` happened, if `status` matches the
+    /// crash's signal. The exit code that a shell reports for that signal matches too.
     pub(crate) fn crash_function(&self, node: NodeId, status: &ExitStatus) -> Option<String> {
         let (signal, function) = self.crash_sites.borrow().get(&node)?.clone();
         function.filter(|_| ExitStatus::Signal(signal).shell_code() == status.shell_code())
@@ -308,8 +309,8 @@ impl Run {
         response
     }
 
-    /// Sends a request that nothing else in the run observes: one for crash states or coverage, or
-    /// one of the epilogue.
+    /// Sends a request whose response bypasses the run's checks and transcript. This is used for
+    /// crash states, stacks, coverage and the epilogue.
     pub(super) fn request_unobserved(&self, request: &Request) -> Response {
         if self.error.get().is_some() {
             return Response::default();
@@ -331,7 +332,7 @@ impl Run {
         Some(result.map_err(record).ok()?.dumps)
     }
 
-    /// Returns what the crashes lost, or `None` if there was none or no node has written.
+    /// Returns what the run's crashes lost, or `None` if no node crashed or no node wrote to disk.
     pub(crate) fn crash_losses(&self) -> Option<CrashLosses> {
         let mut losses = CrashLosses::default();
         self.machines.iter().for_each(|machine| losses.merge(machine.borrow().crash_losses));

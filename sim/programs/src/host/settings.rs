@@ -12,12 +12,12 @@ use squall::prelude::*;
 use squall_tracer::ipc::{DiskSettings, FilesystemModel, Settings};
 use std::path::PathBuf;
 
-/// The settings that a plan has outside the protocol's configuration.
+/// The tracer-related settings of a plan that are not part of the protocol's configuration.
 pub(crate) struct TracerOptions {
     pub(crate) syscall_log: Option<PathBuf>,
-    /// Whether each change to a file is a step of its node.
+    /// Whether each file change counts as a step of its node, so that a fault can begin before it.
     pub(crate) has_change_steps: bool,
-    /// Whether names come from the name server, even if no fault of the plan needs that.
+    /// Whether nodes resolve names through DNS even if the plan has no `dns` or `address` fault.
     pub(crate) has_name_server: bool,
     pub(crate) shuffles_addresses: bool,
     pub(crate) continues_after_assertions: bool,

@@ -1,4 +1,4 @@
-//! Gives a run its tracer: a new one, or within a [`PrefixCache`], that of an earlier run.
+//! Provides a run's tracer. If a [`PrefixCache`] is active, an earlier run's tracer may be reused.
 
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::subject::PlanError;
@@ -9,7 +9,7 @@ use squall_tracer::{Error, Reuse, Tracer};
 use std::rc::Rc;
 
 const MEMORY_VARIABLE: &str = "SQUALL_SNAPSHOT_MEMORY";
-/// One tracer for plans with power losses and one for those without, whose settings differ.
+/// Plans with power losses need different tracer settings than those without, so two are cached.
 const TRACERS_MAX: usize = 2;
 
 /// The state of a [`PrefixCache`].
@@ -49,7 +49,7 @@ pub(super) fn snapshot_memory() -> Result<Option<u64>, PlanError> {
 }
 
 impl LeasedTracer {
-    /// `memory` is the result of [`snapshot_memory`].
+    /// Starts a tracer, or takes one from the cache. `memory` is the result of [`snapshot_memory`].
     pub(super) fn start(settings: &Settings, memory: Option<u64>) -> Result<LeasedTracer, Error> {
         let saves_output = settings.keep.is_some() || settings.syscall_log.is_some();
         let cache = PrefixCache::current().filter(|cache| {

@@ -11,7 +11,8 @@ use squall_tracer::ipc::{Input, NetworkEvent, Request, Response, Warning};
 /// How many pairs of a node and an unresolved name a run lists.
 const MAX_NAMES: usize = 256;
 
-/// HAProxy loads this whole directory, where Debian's `ssl-cert` puts a certificate of the host.
+/// Certificates in this directory cause no warning, except in containers. HAProxy loads all of
+/// them, including the host's own certificate from Debian's `ssl-cert`.
 const HOST_TRUST_STORE: &str = "/etc/ssl/certs/";
 
 #[derive(Default)]
@@ -64,7 +65,7 @@ impl UnmetNeeds {
         ))
     }
 
-    /// Returns possible reasons for an error that ends the run.
+    /// Returns hints to append to an error that ends the run, such as a name that did not resolve.
     pub(super) fn hints(&self, roster: &Roster) -> Vec<String> {
         let unresolved = self.unresolved.keys().next().map(|(node, name)| {
             format!("{} could not resolve {name:?}, which may need a mock", roster.name(*node))

@@ -1,4 +1,4 @@
-//! Follows the chunked and compressed HTTP/1 bodies that a node sends over several segments.
+//! Decodes chunked and compressed HTTP/1 bodies that span several of a node's TCP segments.
 
 use super::http1::{self, Body};
 use super::streams::MAX_STREAMS;

@@ -13,8 +13,8 @@ pub(super) trait Decoder {
     /// incomplete.
     fn frame_size(&self, bytes: &[u8]) -> Option<usize>;
 
-    /// Describes a frame, and adds its steps of requests to `events`. `frame` holds at most its
-    /// first [`MAX_FRAME_PREFIX`] bytes.
+    /// Describes a frame, and adds the request events that it contains to `events`. `frame` is
+    /// truncated to [`MAX_FRAME_PREFIX`] bytes.
     fn decode(&mut self, frame: &[u8], events: &mut Vec<Event>) -> Frame;
 
     /// Like [`Decoder::decode`], without the description.
@@ -58,7 +58,7 @@ impl Frames {
         self.buffer.is_empty() && self.decoder.is_undecodable(next)
     }
 
-    /// Adds the steps of requests in `bytes` to `events`. Returns `None` if they cannot be decoded.
+    /// Adds the request events in `bytes` to `events`. Returns `None` if `bytes` cannot be decoded.
     pub(crate) fn track(&mut self, bytes: &[u8], events: &mut Vec<Event>) -> Option<()> {
         if self.is_undecodable(bytes) {
             return None;

@@ -7,8 +7,7 @@ use std::io::Read;
 /// How many bytes at the start of a message or a body are decoded.
 const MAX_PREFIX: usize = 4000;
 
-/// The start of a body whose later segments cannot be read alone, because it is chunked or
-/// compressed.
+/// The start of a chunked or compressed body, which is needed to decode the body's later segments.
 pub(super) struct Body {
     is_chunked: bool,
     is_compressed: bool,
@@ -18,7 +17,7 @@ pub(super) struct Body {
 }
 
 impl Body {
-    /// Returns the body of the message that `bytes` begins, if it needs decoding.
+    /// Returns the body of the message at the start of `bytes`, if it is chunked or compressed.
     pub(super) fn detect(bytes: &[u8]) -> Option<Body> {
         parse(bytes).map(|(_, body)| body).filter(|body| body.is_chunked || body.is_compressed)
     }
@@ -59,7 +58,7 @@ pub(super) fn is_message(bytes: &[u8]) -> bool {
     parse(bytes).is_some()
 }
 
-/// Returns the start line of an HTTP message, and its body on the same line if that is text.
+/// Returns the start line of an HTTP message. A text body is appended on the same line.
 pub(super) fn describe(bytes: &[u8]) -> Option<String> {
     let (first, body) = parse(bytes)?;
     Some(match to_words(&body.decode()) {
@@ -101,7 +100,7 @@ fn is_gzip(bytes: &[u8]) -> bool {
     bytes.starts_with(&[0x1f, 0x8b])
 }
 
-/// Decompresses the start of a gzip or zlib stream, which may end anywhere.
+/// Decompresses the start of a gzip or zlib stream, which may be truncated at any point.
 fn decompress(bytes: &[u8]) -> Vec<u8> {
     let decoder: Box<dyn Read> = if is_gzip(bytes) {
         Box::new(GzDecoder::new(bytes))

@@ -186,7 +186,7 @@ impl Decoder for Http2 {
     }
 
     fn track(&mut self, frame: &[u8], events: &mut Vec<Event>) {
-        // The payload of a `DATA` frame affects only its description, which is costly.
+        // Skip the payload of a `DATA` frame. Only the costly description would need it.
         self.decode(if frame[3] == DATA { &frame[..HEADER_SIZE] } else { frame }, events);
     }
 }

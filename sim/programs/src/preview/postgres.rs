@@ -204,8 +204,8 @@ fn describe_values(mut bytes: &[u8]) -> String {
     format!("[{}]", values.join(", "))
 }
 
-/// Returns true if an error ends the session, or its SQLSTATE is a lack of resources or an internal
-/// error.
+/// Returns true if an error ends the session, or if its SQLSTATE indicates insufficient resources,
+/// a system error or an internal error.
 fn blames_server(body: &[u8]) -> bool {
     let starts: [&[u8]; 5] = [b"SFATAL", b"SPANIC", b"C53", b"C58", b"CXX"];
     body.split(|byte| *byte == 0).any(|field| starts.iter().any(|start| field.starts_with(start)))

@@ -25,7 +25,7 @@ const MAX_FRAMES: usize = 16;
 /// The maximum length of a label, in characters.
 const MAX_LABEL_CHARS: usize = 240;
 
-/// The description of a segment, and whether its stream consists of frames.
+/// The description of a segment, and whether its protocol is framed (HTTP/2 or PostgreSQL).
 type Label = (Rc<str>, bool);
 
 /// The descriptions of a message's packets, by packet index. `Eq` and `Hash` ignore the
@@ -37,7 +37,8 @@ impl Labels {
     /// Describes the payload of the message's packet at `index`.
     pub(crate) fn describe(&self, index: usize, packet: &Packet) -> String {
         match self.0.iter().find(|(labelled, _)| *labelled == index) {
-            // Show decoded bodies only to people: baselines hash the plain text's first word.
+            // Decoded HTTP/1 bodies appear only in text for people. The plain text must not change,
+            // because baselines store a hash of its first word.
             Some((_, (label, is_framed))) if *is_framed || is_for_people() => label.to_string(),
             _ => super::describe(packet.payload()),
         }

@@ -24,7 +24,7 @@ pub(crate) struct Survivor {
 }
 
 impl Process {
-    /// Passes a running, ready program's supervisor to the epilogue.
+    /// Hands the supervisor over to the epilogue if the program is running and ready.
     pub(crate) fn hand_over(&mut self) {
         if matches!(self.state, State::Running)
             && self.is_running()
@@ -48,12 +48,12 @@ impl Survivor {
         &self.supervisor.config
     }
 
-    /// Returns how long the program may take to come back.
+    /// Returns how long the program may take to recover after its server has exited.
     pub(crate) fn recovery_timeout(&self) -> Span {
         self.supervisor.recovery_timeout()
     }
 
-    /// Makes `ready.http` or `ready.command` pass once more, within `timeout`.
+    /// Requires the `ready.http` or `ready.command` probe to pass once more, within `timeout`.
     pub(crate) fn repeat_probe(&mut self, timeout: Span) {
         self.supervisor.final_health.request_in_epilogue(&self.supervisor.config, timeout);
     }
@@ -67,7 +67,8 @@ impl Survivor {
         self.supervisor.take_inputs(run, Now { monotonic, fault_time: self.supervisor.fault_time })
     }
 
-    /// Returns the monotonic time at which the supervisor next needs to run, or its failure.
+    /// Processes a tracer response. Returns the monotonic time at which the supervisor next needs
+    /// to run, or an error if the program has violated the property `runs`.
     pub(crate) fn observe(
         &mut self,
         run: &Run,

@@ -31,7 +31,7 @@ struct CrashLine {
     /// Whether the message continues on the next line, as after Rust's
     /// `panicked at src/main.rs:4:9:`.
     continues: bool,
-    /// The stack trace of a runtime error of Go, whose message does not say where it happened.
+    /// For a Go runtime error, its stack trace. The message alone does not say where it happened.
     go_trace: Option<GoTrace>,
 }
 
@@ -90,7 +90,7 @@ impl CrashLog {
         explains.then_some(&crash_line.text)
     }
 
-    /// Returns the function of a runtime error of Go that explains an exit at `now`.
+    /// If a Go runtime error explains an exit at `now`, returns the function in which it occurred.
     pub(crate) fn go_function(&self, now: u64) -> Option<&str> {
         self.crash_line(now)?;
         self.crash_line.as_ref()?.go_trace.as_ref()?.function.as_deref()

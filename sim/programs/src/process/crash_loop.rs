@@ -7,7 +7,7 @@ use squall::prelude::Span;
 /// How long a program must stay ready for its start to count as successful. Docker's restart
 /// policies use the same time.
 pub(super) const STABLE_AFTER: Span = Span::secs(10);
-/// A program that exits with 0 after being ready for this long has been recycled on purpose.
+/// If a program exits with 0 after being ready for this long, the exit counts as deliberate.
 const RECYCLED_AFTER: Span = Span::secs(1);
 
 /// Consecutive exits with neither a fault nor a successful start between them.
@@ -24,8 +24,8 @@ pub(super) struct CrashLoop {
     /// When the running program became ready.
     up_since: Option<Now>,
     streak: Option<Streak>,
-    /// Whether the program has been recycled. Such a program never needs to stay up for
-    /// [`STABLE_AFTER`], so the run cannot wait for that.
+    /// Whether the program has exited on purpose before. Such a program may never stay up for
+    /// [`STABLE_AFTER`], so the run does not wait for that.
     is_recycled: bool,
 }
 
@@ -76,12 +76,13 @@ impl CrashLoop {
         !self.is_recycled && self.streak.as_ref().is_some_and(|streak| streak.exits > 1)
     }
 
-    /// Returns the monotonic time at which a suspected program has stayed up for long enough.
+    /// If a crash loop is suspected, returns the monotonic time at which the program will have
+    /// stayed up long enough to rule it out.
     pub(super) fn next_wake(&self) -> Option<u64> {
         if self.is_suspected() { Some(self.up_since?.after(STABLE_AFTER)) } else { None }
     }
 
-    /// Describes the current streak as a suffix for a message, which is empty if there is none.
+    /// Describes the current streak as a message suffix, which is empty if there is no streak.
     pub(super) fn describe_exits(&self) -> String {
         match &self.streak {
             None => String::new(),

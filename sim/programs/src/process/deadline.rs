@@ -36,8 +36,8 @@ impl Deadline {
         Deadline { timeout, at: now.after(timeout), fault_time: now.fault_time }
     }
 
-    /// Returns true if the deadline has expired. Time under faults does not count. If the deadline
-    /// is reached and such time has passed, the deadline is extended and the result is false.
+    /// Returns true if the deadline has expired. Time under faults does not count: a deadline that
+    /// is reached is extended by any fault time that has accrued since it was last set.
     pub(super) fn poll_expired(&mut self, now: Now) -> bool {
         if now.monotonic < self.at {
             return false;

@@ -1,5 +1,6 @@
-//! Repeats a program's readiness probe at the end of a run, to notice a service that a fault has
-//! left unhealthy for good. A container's health check runs within the run, and others after it.
+//! Repeats a program's readiness probe at the end of a run, to detect a service that a fault has
+//! left permanently unhealthy. Container health checks run just before the run ends, and other
+//! probes run in the epilogue.
 
 use super::deadline::Now;
 use super::readiness::Readiness;
@@ -80,7 +81,8 @@ impl FinalHealth {
             format!("was unhealthy at the end of the run, and {}", check.describe_timeout())
         });
         *self = FinalHealth::Idle;
-        // A health check may depend on a node that the scenario has taken down for good.
+        // If a node is missing, warn instead of failing. The health check may depend on a node that
+        // the scenario has taken down permanently.
         let mut cluster = run.cluster();
         if let Some(problem) = problem.take_if(|_| cluster.is_incomplete()) {
             let sentence = format!("while a node was missing, {} {problem}", run.roster.name(node));

@@ -6,7 +6,7 @@ const STANDARD_PACKAGES: &str = "archive bufio bytes cmp compress container cont
     iter log maps math mime net os path plugin reflect regexp runtime slices sort strconv \
     strings sync syscall testing text time unicode unique unsafe vendor weak";
 
-/// Reads the lines after `panic:`. Only the first goroutine counts, which is the one that panicked.
+/// Parses the lines after `panic:`. Only the first goroutine is read, because it panicked.
 #[derive(Debug, Default)]
 pub(super) struct GoTrace {
     goroutines: usize,

@@ -13,7 +13,8 @@ use std::path::Path;
 use std::{fs, io};
 
 const DEFAULT_MAX_STALL: Span = Span::millis(2);
-/// All sites of a starting program are rare, and their stalls must not use up `ready.within`.
+/// The longest stall at a rare site during startup. Every site is new then and so counts as rare,
+/// and longer stalls could use up `ready.within`.
 const STARTUP_MAX_STALL: Span = Span::micros(1);
 
 /// Extra CPUs let other goroutines run while a stalled thread holds one of Go's processors (P).
@@ -35,7 +36,7 @@ pub(crate) fn command(words: &[String], program: &Program, node: NodeId, run: &R
     for (name, value) in &program.environment {
         command.environment.push((name.clone(), expand(value)));
     }
-    // As in a shell, a command does not wait for the processes that it leaves behind.
+    // As in a shell, a command ends with its first process, even if background processes remain.
     command.ends_with_first_process =
         program.host_working_dir().is_some() && words != program.command;
     command
@@ -61,7 +62,7 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     let words = program.commands().flatten().chain(program.environment.values());
     boot.referenced = words.map(expand).collect();
     boot.referenced.extend(run.cluster().command_words_on(node).map(expand));
-    // A link, a `#!` line or a library path can name the project by its real path.
+    // Convert to real paths, which a symlink, a `#!` line or a library path may use.
     boot.referenced.iter_mut().for_each(|word| *word = project::real_word(word));
     boot.working_dir = program.host_working_dir().cloned();
     boot.referenced.extend(boot.working_dir.clone());

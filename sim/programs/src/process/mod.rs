@@ -44,7 +44,7 @@ const DEFAULT_STOP_TIMEOUT: Span = Span::secs(10);
 /// The name of a file on the engine's simulated disk. The node appends a byte to this file to test
 /// whether a fault has filled the disk.
 const SPACE_PROBE: &str = "space-probe";
-/// The name of a file on the engine's simulated disk. Removing it is a step of the node.
+/// A dummy file on the engine's simulated disk. `mark_step` removes it to add a step to a handler.
 const STEP_MARKER: &str = "step-marker";
 
 /// A node's timers.
@@ -94,8 +94,8 @@ pub(crate) struct Process {
     handshake: Option<Deadline>,
     /// The drivers and final checks that have failed.
     failed_commands: Vec<(CommandPurpose, PropertyFailure)>,
-    /// The log output at the latest exit of a server or crash of a process. It is quoted if that
-    /// exit later ends the program.
+    /// The log output captured when a server last exited or a process last crashed. It is quoted if
+    /// that exit later ends the program.
     server_exit: Option<report::ExitOutput>,
     /// The description of the first response that a client could not parse, and whether it looks
     /// like a mistake in the scenario.
@@ -143,8 +143,8 @@ impl Process {
         self.supervisor.is_ready && self.handshake.is_none()
     }
 
-    /// Returns true if the run must not end yet, because this node is still starting or some node
-    /// has an unfinished command or a route without a verdict.
+    /// Returns true if the run must not end yet: this node is still starting, some node has an
+    /// unfinished command, or a route of the external client has no verdict.
     ///
     /// Each node answers for the commands of all nodes, because the engine calls this only on nodes
     /// that are up.
@@ -160,7 +160,7 @@ impl Process {
         self.supervisor.is_running()
     }
 
-    /// Returns the id of the program's command while that is running.
+    /// Returns the program's job id, or `None` if the program is not running.
     pub(crate) fn job(&self) -> Option<JobId> {
         self.is_running().then_some(self.supervisor.job.id)
     }
@@ -221,8 +221,8 @@ impl Process {
             self.supervisor.events = earlier.events;
         }
         if self.run.has_change_steps && self.restarts > 0 {
-            // Add a dummy step. The first step after a crash reuses the number of the prevented
-            // step, so no other fault could target it.
+            // Add a dummy step. The first step after a crash reuses the number of the step that the
+            // crash prevented, so no other fault could target a real step there.
             mark_step(cx);
         }
         self.run.machine(self.id).boot(cx.now(), cx.random());
@@ -294,7 +294,7 @@ impl Process {
         self.log_lines(cx, lines);
         let patterns = &self.supervisor.config.fail_on;
         if !patterns.is_empty() && !response.output.is_empty() {
-            // An unterminated line may never end, so `fail_on` cannot wait for it.
+            // Check unterminated lines against `fail_on` too, since their newline may never come.
             for line in self.supervisor.job.partial_log_lines() {
                 self.run.log_patterns.check(&self.name, patterns, &line);
             }
@@ -369,13 +369,14 @@ impl Process {
         has_expired
     }
 
-    /// Records a response that a client cannot parse. `is_mismatch` says whether the program has
-    /// given no sign that it speaks the client's protocol.
+    /// Records a response that a client cannot parse. `is_mismatch` is true if the program has
+    /// shown no sign of speaking the client's protocol.
     pub(crate) fn reject_response(&self, problem: String, is_mismatch: bool) {
         self.malformed.get_or_init(|| (problem, is_mismatch));
     }
 
-    /// Ends the run with an error if the scenario has the wrong client, or else violates `runs`.
+    /// Reports a response that a client could not parse. If the scenario seems to have the wrong
+    /// client, the run ends with an error. Otherwise the property `runs` is violated.
     fn report_malformed_response<N: Node<Timer = Timer>>(&mut self, cx: &mut Context<'_, N>) {
         let Some((problem, is_mismatch)) = self.malformed.take() else { return };
         if is_mismatch && self.restarts == 0 && cx.time_under_faults() == Span::ZERO {

@@ -37,7 +37,7 @@ pub(super) struct Readiness {
     pub(super) deadline: Deadline,
     probe: Probe,
     probe_timeout: Span,
-    /// For `ready.settles`, the monotonic time at which the program is ready without a port.
+    /// For `ready.settles`, the monotonic time from which the program is ready even without a port.
     settles_at: Option<u64>,
     /// Whether `settles_at` has passed.
     pub(super) has_settled: bool,
@@ -118,7 +118,7 @@ impl Readiness {
         self.ports.extend(&response.listening);
         if let Some(at) = self.settles_at {
             self.has_settled = at <= now.monotonic;
-            // The entrypoints of databases initialise them through a temporary server on loopback.
+            // A port on loopback does not count: database entrypoints run a temporary server there.
             let is_reachable = run.health().network.is_reachable(self.node);
             return self.has_settled || is_reachable && !response.listening.is_empty();
         }

@@ -1,11 +1,12 @@
-//! Tracks the ended processes of a program until it starts their executables again.
+//! Tracks a program's exited processes until a new process with the same executable replaces them.
 
 use super::deadline::Deadline;
 use squall_tracer::ipc::{ProcessEvent, ProcessExit};
 
 pub(super) struct EndedProcess {
     pub(super) process: ProcessExit,
-    /// The deadline for replacing a crashed process. `None` for other exits, which only warn.
+    /// The deadline for replacing a crashed process. `None` if the process exited without crashing,
+    /// in which case a missing replacement only causes a warning.
     pub(super) deadline: Option<Deadline>,
 }
 
@@ -16,11 +17,11 @@ pub(super) struct Replacements {
 }
 
 impl Replacements {
-    /// Takes a new process as the replacement of an earlier one. Call this before `add`.
+    /// Stops waiting for the exited processes that `event` replaces. Call this before `add`.
     pub(super) fn observe(&mut self, event: &ProcessEvent) {
         let executable = match event {
             ProcessEvent::Started(process) => process.executable,
-            // A process that takes no time has no `Started` event.
+            // A process that starts and exits in the same instant has no `Started` event.
             ProcessEvent::Exited(process)
                 if !process.was_started && !super::server::is_crash(&process.status) =>
             {

@@ -20,7 +20,7 @@ pub(super) struct ExitOutput {
     quote: String,
     /// The crash message without run-specific numbers.
     cause: Option<String>,
-    /// The innermost function of the program, after a fatal signal or a runtime error of Go.
+    /// The program's innermost function, if a fatal signal or a Go runtime error caused the exit.
     function: Option<String>,
 }
 
@@ -112,14 +112,14 @@ impl Process {
         self.run.health().repeats.record(self.id, &text);
     }
 
-    /// Scans a line of the command with the name `source`, which is empty for the program.
+    /// Scans an output line for a panic. `source` is the command's name, or empty for the program.
     fn scan_for_panic(&self, source: &str, origin: Origin, line: &str) {
         let is_fatal = self.supervisor.forbids_panics();
         self.run.health().panics.scan(self.id, source, origin, line, is_fatal);
     }
 
-    /// Scans the text that the node's commands have sent past their output for reports. Probes and
-    /// scripts discard the panics of tools that they expect to fail, so only the program's count.
+    /// Scans redirected standard error and sanitizer log files for reports. Only the program's own
+    /// panics count, because probes and scripts redirect those of tools that they expect to fail.
     pub(super) fn scan_redirected_output(&self) {
         let lines = self.run.health().redirected.take_lines(self.id);
         for (job, line) in lines {
@@ -226,7 +226,7 @@ impl Process {
             None => format!("{} {status}", self.kind),
         };
         if let Some(function) = output.function {
-            // Baselines store this text, and sweeps match older ones by removing it.
+            // Keep this text stable: sweeps strip it to match baselines that lack the function.
             cause += &format!(", in function {function}");
         }
         let when = if was_ready && self.handshake.is_none() { "" } else { " before it was ready" };

@@ -12,14 +12,14 @@ use squall::engine::scenario::Waiver;
 use squall::prelude::Span;
 use squall_tracer::ipc::{ExitStatus, ProcessEvent, ProcessExit};
 
-/// The signals with which a bug ends a process.
+/// The signals that indicate a crash.
 const CRASH_SIGNALS: [&str; 7] =
     ["SIGABRT", "SIGBUS", "SIGFPE", "SIGILL", "SIGSEGV", "SIGSYS", "SIGTRAP"];
 /// The signals with which one process asks another to stop.
 const STOP_SIGNALS: [&str; 4] = ["SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM"];
 /// The exit code of a shell or a JVM after SIGTERM.
 const TERMINATED: u8 = 143;
-/// How soon after a child's death by a signal a wrapper must exit for that death to explain it.
+/// If a wrapper exits this soon after a signal killed its child, the signal explains the exit.
 const MAX_WRAPPER_DELAY: Span = Span::secs(1);
 
 /// The exit of a program, or of one of its processes.
@@ -33,9 +33,9 @@ pub(super) struct Exit {
     pub(super) reason: &'static str,
     /// Whether `restart = "on-failure"` restarts the program after this exit.
     pub(super) is_failure: bool,
-    /// Whether `text` includes the failure of a process that was reported as a [`Change`] before.
+    /// Whether `text` mentions a process failure that was already reported as a [`Change`].
     pub(super) names_process: bool,
-    /// Whether the server exited earlier, and the program has only now been given up.
+    /// Whether the server exited earlier, and the wait for a replacement has only now timed out.
     pub(super) is_delayed: bool,
 }
 
@@ -101,7 +101,7 @@ pub(super) struct Server {
     timeout: Span,
     lost: Option<LostServer>,
     replacements: Replacements,
-    /// Whether the scenario allows the exit of any process but the server.
+    /// Whether the scenario allows processes other than the server to exit.
     allows_exits: bool,
     /// The monotonic time at which the program became ready.
     ready_at: Option<u64>,
@@ -165,8 +165,8 @@ impl Server {
         exit.is_crash().then_some(Change::Crashed(exit))
     }
 
-    /// Returns true if an ended process may have been the server, and no port can settle that. Only
-    /// main processes and failed ones qualify.
+    /// Returns true if an exited process may have been the server, and the ports cannot tell
+    /// whether it was. Only main processes and failed processes qualify.
     fn may_have_served(&self, process: &ProcessExit, now: Now) -> bool {
         let has_run = process.lifetime > 0 && self.ready_at.is_some_and(|at| at < now.monotonic);
         self.ports.is_empty()
@@ -175,7 +175,7 @@ impl Server {
             && (has_run || !process.ports.is_empty())
     }
 
-    /// Returns a warning's code and verb phrase if an ended process has not been replaced yet.
+    /// If an exited process has no replacement yet, returns a warning as a code and a verb phrase.
     pub(super) fn describe_missing(&self) -> Option<(Waiver, String)> {
         let describe =
             |it: &ProcessExit| format!("`{}`, which {}", it.name, describe_exit(&it.status));
@@ -198,7 +198,7 @@ impl Server {
             || is_unopposed && exit.is_crash()
     }
 
-    /// Returns the server's port if the exit of `process` has left it without an owner.
+    /// Returns the server's port if no process owns that port now that `process` has exited.
     fn abandoned_port(&self, process: &ProcessExit, exit: &Exit) -> Option<u16> {
         let ProcessExit { ports, remaining_ports, .. } = process;
         if !self.ports.is_empty() {
@@ -248,7 +248,7 @@ impl Server {
         let crashed = self.replacements.crashed().last().map(|it| &it.process);
         let server = self.lost.as_ref().map(|lost| &lost.process).or(crashed);
         let process = if let Some(server) = server.filter(|it| is_failure(&it.status)) {
-            // A script that has finished may remove its temporary server with SIGKILL.
+            // SIGKILL is not a failure here: a script may stop its temporary server that way.
             exit.is_failure |= !is_one_of(&server.status, &["SIGKILL"]);
             exit.names_process = true;
             server

@@ -49,7 +49,7 @@ pub(super) enum Event {
         exit: Exit,
         is_restarted: bool,
     },
-    /// A program that may be a job or a service has exited with 0 after time 0.
+    /// A program has exited with 0 after time 0. It may be a finished job or a failed service.
     LateJob,
     /// The program has exited, and the node must halt.
     Exited {
@@ -113,7 +113,7 @@ pub(crate) struct Supervisor {
 impl Supervisor {
     pub(crate) fn new(node: NodeId, mut config: Program) -> Supervisor {
         if config.test {
-            // The command runs as a driver.
+            // A test's command runs as a driver, so the node has no program to supervise.
             (config.command, config.ready) = (Vec::new(), None);
         }
         Supervisor {
@@ -163,8 +163,8 @@ impl Supervisor {
         !self.ports(run).is_empty()
     }
 
-    /// Returns true if the node is not ready yet but can still become ready, or if it is still open
-    /// whether the program has died or is in a crash loop.
+    /// Returns true if the node is not ready yet but can still become ready. Also returns true
+    /// until it is known whether the program has died, is in a crash loop or is unhealthy.
     pub(super) fn is_starting(&self, run: &Run) -> bool {
         let is_stuck = matches!(self.stage, Stage::Waiting) && run.cluster().is_stalled();
         let is_in_doubt = self.server.deadline().is_some() || self.crash_loop.is_suspected();
@@ -263,8 +263,8 @@ impl Supervisor {
         self.crash_loop.update(now);
     }
 
-    /// Returns a process that is lost for good. If the node sleeps beyond the deadline, that is
-    /// decided at once, which keeps a later crash fault from hiding it.
+    /// Returns a process that will not be replaced in time. If the node will sleep past the
+    /// deadline, the process is returned at once, so that a later crash fault cannot hide the loss.
     fn poll_overdue(&mut self, run: &Run, now: Now, response: &Response) -> Option<Overdue> {
         self.server.deadline()?;
         let can_be_woken = response.has_sockets
@@ -273,7 +273,7 @@ impl Supervisor {
             || run.machine(self.node).unfinished.has_syncs()
             || self.config.restart != Restart::Never;
         let wake = if can_be_woken { 0 } else { response.wake.unwrap_or(u64::MAX) };
-        // Faults can postpone a deadline by the run's duration.
+        // Subtract the run's duration, because faults can postpone a deadline by that much.
         self.server.poll_overdue(now, wake.saturating_sub(run.duration.as_nanos()))
     }
 
@@ -546,7 +546,8 @@ impl Supervisor {
             }
             ProcessEvent::Exited(process) => {
                 health.panics.discard_uncaught(self.node, process.pid);
-                // The commands of entrypoint scripts would crowd out all other processes.
+                // Skip successful exits before readiness. The many commands of an entrypoint script
+                // would crowd out all other processes.
                 if was_ready || process.status != ExitStatus::Code(0) {
                     health.exits.count(self.node, &process.name, &process.status);
                 }
@@ -604,8 +605,8 @@ impl Supervisor {
         }
     }
 
-    /// Returns true if a successful exit meets `ready.completes`. With `ready.settles` too, the
-    /// program may be a server, so it must have had no port that other nodes can reach.
+    /// Returns true if a successful exit meets `ready.completes`. If `ready.settles` is also set,
+    /// the program may be a server. It then completes only if it had no known or reachable port.
     fn may_complete(&self, run: &Run) -> bool {
         let Some(ready) = &self.config.ready else { return false };
         let is_server = self.has_known_port(run) || run.health().network.is_reachable(self.node);

@@ -10,11 +10,11 @@ use std::collections::VecDeque;
 /// What a client has asked a server for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Route {
-    /// A connection, before its first request. Only failures have this route.
+    /// The connection attempt itself. It is recorded only if it fails before the first request.
     Connect,
     /// An HTTP method or `gRPC` with a path, a Redis command, or an SQL keyword.
     Named(String),
-    /// Bytes in another protocol, for which any bytes of the server count as a success.
+    /// Bytes in a protocol that is not decoded. Any reply from the server counts as a success.
     Undecoded,
 }
 
@@ -36,7 +36,7 @@ impl Route {
 /// A request, and what has arrived of its response.
 #[derive(Debug)]
 pub(crate) struct Exchange {
-    /// The route, still with the ids and the query of this request.
+    /// The route, before the ids and the query are removed from it.
     pub(super) route: Route,
     /// The HTTP/2 stream, or 0 in a protocol whose responses are in order.
     stream: u32,
@@ -71,7 +71,7 @@ impl Exchange {
     fn abort(&mut self, end: TapEnd, now: Time) {
         let problem = match end {
             _ if self.status != Status::Succeeded => return,
-            // A client that closes at the moment when data arrives has not waited for the rest.
+            // Not a failure: the client closed as data arrived, so it did not wait for the rest.
             TapEnd::ClientClosed if self.last_data == Some(now) => return,
             TapEnd::Overflow => return,
             TapEnd::ClientClosed => "the client gave up",
@@ -96,7 +96,7 @@ pub(crate) struct Connection {
     texts: [String; 2],
     /// The exchanges whose responses have not ended, oldest first.
     pub(super) pending: VecDeque<Exchange>,
-    /// The exchanges that have ended, which the caller takes.
+    /// The exchanges that have ended. The caller drains this list.
     pub(crate) ended: Vec<Exchange>,
 }
 
@@ -198,7 +198,7 @@ impl Connection {
         }
     }
 
-    /// Aborts the pending exchanges, unless they are undecoded and so may need no response.
+    /// Aborts the pending exchanges. Undecoded ones stay pending, since they may need no response.
     pub(crate) fn close(&mut self, end: TapEnd, now: Time) {
         if !self.has_requests {
             if self.is_established && !self.protocol.awaits_handshake() {

@@ -25,9 +25,9 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
     Succeeded,
-    /// The response blames the request, as 404 does.
+    /// The response reports a client error, such as 404.
     Rejected(String),
-    /// The response blames the server, or did not arrive whole.
+    /// The response reports a server error, or is missing or incomplete.
     Failed(String),
 }
 
@@ -41,10 +41,11 @@ impl Status {
     }
 }
 
-/// A step of a request. The number is its HTTP/2 stream, or 0 if responses are in order.
+/// An event in the life of a request. The `u32` is its HTTP/2 stream, or 0 in a protocol whose
+/// responses arrive in order.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// `get` has the bytes of an HTTP/1 `GET`.
+    /// A request begins. For an HTTP/1 `GET`, `get` holds the request's bytes.
     Begin {
         stream: u32,
         line: String,
@@ -60,7 +61,7 @@ pub(crate) enum Event {
     Cancel(u32),
     /// The connection has changed to a protocol without requests.
     Upgrade,
-    /// A preview of the bytes that lead to the next step.
+    /// A preview of the bytes from which the next event was decoded.
     Text(String),
 }
 
@@ -70,7 +71,7 @@ impl Event {
     }
 }
 
-/// An attempt to connect to an address that its node no longer has.
+/// An attempt by `client` to connect to a former address of the node `owner`.
 #[derive(Clone, Copy)]
 pub(crate) struct StaleAddress {
     pub(crate) client: NodeId,

@@ -19,9 +19,9 @@ pub(super) enum Protocol {
     #[default]
     Unknown,
     Http1(Http1),
-    /// HTTP/2 or PostgreSQL, by [`Side`]. A decoder is created at the first bytes of its side.
+    /// HTTP/2 or PostgreSQL, with one decoder per [`Side`], created when that side first sends.
     Framed([Option<Frames>; 2]),
-    /// The decoders of Redis, by [`Side`].
+    /// Redis, with one decoder per [`Side`].
     Redis([Resp; 2]),
     /// TLS, or a protocol that squall does not decode.
     Undecoded,

@@ -7,7 +7,7 @@ use crate::preview;
 /// How many bytes of a line or a string are kept.
 const MAX_KEPT: usize = 200;
 const MAX_WORDS: usize = 8;
-/// The error codes with which Redis reports its own state, rather than a mistake in the command.
+/// The Redis error codes that indicate a problem with the server rather than with the command.
 const SERVER_ERRORS: [&str; 9] = [
     "BUSY",
     "CLUSTERDOWN",

@@ -17,7 +17,7 @@ const MAX_ROUTES: usize = 200;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
     Driver,
-    /// An ordinary test, which only its exit status judges.
+    /// An ordinary test. Its exit status alone decides the verdict.
     Test,
     /// A built-in client.
     Client,
@@ -28,7 +28,7 @@ pub(crate) enum Source {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Peers {
     pub(crate) source: Source,
-    /// The server's node, or its address if no node has that.
+    /// The server's node, or the destination address if that belongs to no node.
     pub(crate) server: Result<NodeId, Ipv4Addr>,
     pub(crate) port: u16,
     pub(crate) client: NodeId,
@@ -41,11 +41,11 @@ pub(crate) struct Sample {
     /// When the response ended or the request failed, or `None` if the request is still open.
     pub(crate) ended: Option<Time>,
     pub(crate) status: Status,
-    /// Whether a successful response has begun, as that of an endless stream does.
+    /// Whether a successful response has at least begun. An endless stream counts too.
     pub(crate) is_served: bool,
-    /// Whether the server's `long_polls` names the request.
+    /// Whether the request matches a pattern in the server's `long_polls` setting.
     pub(crate) is_long_poll: bool,
-    /// Whether the server's `routes` names the request.
+    /// Whether the request matches a pattern in the server's `routes` setting.
     pub(crate) is_named: bool,
 }
 
@@ -62,7 +62,7 @@ impl Sample {
 #[derive(Default)]
 pub(crate) struct Row {
     pub(crate) samples: Vec<Sample>,
-    /// The latest HTTP/1 `GET` that has succeeded and is no long poll.
+    /// The latest successful request, if it was an HTTP/1 `GET`. Long polls are ignored.
     pub(crate) get: Option<Vec<u8>>,
 }
 
@@ -116,7 +116,8 @@ impl Table {
         nodes
     }
 
-    /// Returns the value of `Observations::routes_before_faults`.
+    /// Returns `Observations::routes_before_faults`: each route, paired with the kind of each fault
+    /// that began after one of its requests, and whether such a request was still open.
     pub(crate) fn routes_before(&self, faults: &[Injection]) -> VecSet<(String, String, bool)> {
         let mut found = VecSet::new();
         for ((_, route), row) in self.rows.iter() {
@@ -169,8 +170,8 @@ pub(crate) fn count_samples(samples: &[Sample]) -> RouteStats {
     stats
 }
 
-/// Drops the query of an HTTP request, and replaces each part of its path that has a digit, other
-/// than a version such as `v1`, by `*`.
+/// Drops the query of an HTTP request, and replaces each path segment that contains a digit by `*`.
+/// A version such as `v1` is kept.
 fn without_ids(line: &str) -> String {
     let Some((method, target)) = line.split_once(' ').filter(|(method, _)| *method != "gRPC")
     else {
@@ -183,8 +184,8 @@ fn without_ids(line: &str) -> String {
     preview::shorten(&format!("{method} {}", parts.collect::<Vec<_>>().join("/")))
 }
 
-/// Returns true if the target in `line` begins with the parts of `pattern`, in which `*` is any one
-/// part, or if `pattern` is the Redis or SQL command `line`.
+/// Returns true if the request `line` matches `pattern`. An HTTP or gRPC target must begin with the
+/// pattern's segments, where `*` matches any one segment. A Redis or SQL command must equal it.
 fn matches_pattern(line: &str, pattern: &str) -> bool {
     let Some((_, mut rest)) = line.split_once(' ') else { return line == pattern };
     let mut ends_part = true;

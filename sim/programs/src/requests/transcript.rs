@@ -1,4 +1,4 @@
-//! Previews a request and its response for the readers of a run.
+//! Records short previews of each request and its response, for the run's logs.
 
 use super::connection::{Exchange, Route};
 use super::{Event, Peers, Side, Source, Status};
@@ -9,10 +9,10 @@ use squall::logs::{self, Level};
 use squall::prelude::Time;
 
 const MAX_CHARS: usize = 200;
-/// The maximum number of events folded into one request. Further packets keep their own rows.
+/// How many engine events a trace folds into one request's row. Later packets keep their own rows.
 const MAX_EVENTS: usize = 16;
 
-/// What has been sent and received of an exchange. It stays empty if the run has no reader.
+/// A preview of an exchange's request and response. It stays empty unless requests are logged.
 #[derive(Debug, Default)]
 pub(super) struct Transcript {
     /// The previews, by [`Side`].
@@ -20,12 +20,12 @@ pub(super) struct Transcript {
     events: Vec<EventId>,
 }
 
-/// Returns true if a reader of the run wants its requests.
+/// Returns true if logging of requests is enabled.
 pub(crate) fn is_transcribed() -> bool {
     logs::enabled(Level::Info, RequestRecord::TARGET)
 }
 
-/// Adds an [`Event::Text`] if a reader wants it.
+/// Adds an [`Event::Text`] if logging of requests is enabled.
 pub(super) fn push_text(events: &mut Vec<Event>, text: impl FnOnce() -> String) {
     events.extend(is_transcribed().then(|| Event::Text(text())));
 }
@@ -46,7 +46,7 @@ impl Transcript {
     }
 }
 
-/// Logs an exchange that has ended. Those of built-in clients already appear as operations.
+/// Logs an exchange that has ended. Skips built-in clients, whose requests appear as operations.
 pub(super) fn log_exchange(peers: Peers, exchange: &Exchange, now: Time) {
     if peers.client.is_client() || !is_transcribed() {
         return;

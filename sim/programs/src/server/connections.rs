@@ -89,8 +89,8 @@ impl Connections {
         shared: &Shared,
         inputs: &mut Vec<Input>,
     ) -> (ClientId, &mut Connection) {
-        // A client opens a new connection after the timeout of a declared operation, or of any
-        // request on a dropped connection.
+        // Abandon a connection that still has an unanswered (timed-out) request, if the request is
+        // a declared operation or a fault has dropped the connection.
         let is_abandoned =
             |it: &Connection| it.declared.is_some() || it.is_dropped && !it.pending.is_empty();
         if let Some(id) = self.ids.get(&process).copied()
@@ -206,7 +206,7 @@ impl Connection {
         shared: &Shared,
     ) {
         let Some(request) = &self.declared else {
-            // Bytes that no request awaits must not answer the next one.
+            // Stop using the connection, or these unsolicited bytes would answer the next request.
             self.is_closing = true;
             return;
         };
@@ -245,8 +245,8 @@ impl Connection {
         client.decode(&self.received, operation)
     }
 
-    /// Keeps a response that no request awaits from answering the next request. Only an error is
-    /// valid there, such as the `408` with which an HTTP server closes an idle connection.
+    /// Handles an unsolicited response, so that it is not taken as the answer to the next request.
+    /// Only an error is valid, such as the `408` that an HTTP server sends on an idle connection.
     fn check_unsolicited(&mut self, client: &dyn BuiltInClient, process: &Process) {
         if self.pending.is_empty()
             && let Some(operation) = &self.last_answered

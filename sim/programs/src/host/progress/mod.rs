@@ -22,9 +22,9 @@ use test_commands::{Slot, Template};
 pub(crate) const DEFAULT_COMMAND_TIMEOUT: Span = Span::secs(60);
 /// After the faults have ended, a node that stays down for this long is assumed not to return.
 const PERMANENTLY_DOWN_AFTER: Span = Span::secs(2);
-/// How long a program waits for a kind in its `after_start` that has started but is not ready.
+/// The longest that a program waits for a started node in its `after_start` to become ready.
 const HEAD_START: Span = Span::secs(5);
-/// How long before the end of a run the final health checks begin, so that most do not extend it.
+/// The final health checks begin this long before the run ends, so that most finish within the run.
 const FINAL_HEALTH_LEAD: Span = Span::secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ struct NodeProgress {
     has_been_ready: bool,
     /// When the node first became ready after its latest boot.
     booted_at: Option<Span>,
-    /// Identifies the node's kind, by the first node of that kind.
+    /// The first node of this node's kind, which serves as an id for the kind.
     kind: Option<NodeId>,
     /// When the node was first allowed to start its program.
     started_at: Option<Span>,
@@ -149,7 +149,7 @@ pub(crate) struct ClusterProgress {
     duration: Span,
     storm: Span,
     calm: Span,
-    /// When the last operation of the workload has had its time to complete, counted from time 0.
+    /// The time by which the workload's last operation has ended or timed out, counted from time 0.
     workload_end: Span,
     /// The operations of `config.operations`, whose history a final check can read.
     pub(crate) declared: Option<Rc<DeclaredWorkload>>,
@@ -167,11 +167,11 @@ pub(crate) struct ClusterProgress {
     demand: Demand,
     /// The value of [`ResponseLimits::total`], or zero.
     recovery: Span,
-    /// How long ordinary tests may fail after the faults.
+    /// How long ordinary tests may keep failing after the faults have ended.
     test_recovery: Option<Span>,
     /// The total time during which faults were active, and the time of its last increase.
     fault_time: (Span, Time),
-    /// Warnings about what may be a failure but was accepted, each with its reason code.
+    /// Warnings about possible failures that were tolerated, as pairs of reason code and sentence.
     pub(crate) doubts: Vec<(&'static str, String)>,
 }
 
@@ -324,7 +324,7 @@ impl ClusterProgress {
         self.members[node.index()].shortcut = Some(shortcut);
     }
 
-    /// Returns true if a node has a command with this purpose that is not skipped.
+    /// Returns true if any command that is not skipped has this `purpose`.
     pub(crate) fn has_commands(&self, purpose: CommandPurpose) -> bool {
         self.assignments.iter().any(|it| it.purpose == purpose && !self.is_skipped(it))
     }
@@ -453,8 +453,8 @@ impl ClusterProgress {
         text
     }
 
-    /// Returns the reason code and the sentence of each warning, such as that a driver never
-    /// finished on its node because of a fault.
+    /// Returns all warnings as pairs of reason code and sentence. For example, a driver gets a
+    /// warning if a fault kept it from finishing on its node.
     pub(crate) fn warnings(&self, roster: &Roster) -> Vec<(&'static str, String)> {
         let mut warnings = self.test_warnings();
         warnings.extend_from_slice(&self.doubts);

@@ -1,12 +1,12 @@
-//! Decides how long the drivers with `every` repeat: until the calm, and then for as long as
-//! `checks.responds_within` needs their requests.
+//! Decides how long drivers that set `every` keep repeating: until the calm, and then for as long
+//! as `checks.responds_within` needs their requests.
 
 use super::{AssignedCommand, ClusterProgress, NodeProgress, Status};
 use crate::health::Demand;
 use squall::prelude::*;
 
 impl ClusterProgress {
-    /// Returns the run's time at which a node last became ready after a boot.
+    /// Returns the latest time at which any node became ready after a boot, on the run's clock.
     pub(crate) fn last_boot(&self) -> Time {
         let latest = self.members.iter().filter_map(|it| it.booted_at).max().unwrap_or_default();
         self.time_at(latest)
@@ -40,13 +40,13 @@ impl ClusterProgress {
         })
     }
 
-    /// Returns true in the calm while a driver with `every` has not finished.
+    /// Returns true if the calm has begun and a driver that sets `every` has not finished.
     pub(crate) fn is_repeating_drivers(&self) -> bool {
         self.is_calm()
             && self.assignments.iter().any(|it| it.every.is_some() && !self.has_finished(it))
     }
 
-    /// The faults have not ended until every node that they have restarted is ready.
+    /// Returns true if a node is still booting, in which case the faults do not count as ended.
     fn has_booting_node(&self) -> bool {
         self.members.iter().any(|it| it.booted_at.is_none() && !self.is_ready_or_absent(it))
     }
@@ -63,7 +63,8 @@ impl ClusterProgress {
         self.storm.max(self.last_boot().since(Time::ZERO))
     }
 
-    /// Returns the time at or after which each repeating driver must start one last time.
+    /// Returns the earliest time for a repeating driver's last start. Each driver repeats until it
+    /// has started at or after this time.
     fn last_start_due(&self) -> Option<Span> {
         let faults_end = self.faults_end();
         let due = match self.demand {

@@ -1,5 +1,5 @@
-//! Schedules ordinary tests. Each must pass once before the faults, repeats during them with any
-//! result, and repeats after them until it passes or `checks.recovers_within` is over.
+//! Schedules ordinary tests. Each must pass once before the faults. During the faults it repeats,
+//! and may fail. After them it repeats until it passes or `checks.recovers_within` expires.
 
 use super::{AssignedCommand, ClusterProgress, CommandPurpose, DEFAULT_COMMAND_TIMEOUT};
 use crate::config::{Config, initial_nodes_of, select_nodes};
@@ -11,14 +11,15 @@ const FIRST_TIMEOUT: Span = Span::secs(600);
 
 #[derive(Default)]
 pub(crate) struct Suite {
-    /// The event and the description of the latest run's failure.
+    /// The event and description of the failure, if the test's latest execution failed.
     pub(crate) failure: Option<(EventId, String)>,
     pub(crate) has_ever_failed: bool,
-    /// When the latest run that has a result began.
+    /// The start time of the latest execution that has finished.
     began: Option<Span>,
 }
 
-/// Returns the runs of all tests before the faults, followed by their repetitions.
+/// Returns the setup commands that run each test once before the faults, followed by the drivers
+/// that repeat the tests.
 pub(super) fn assign(config: &Config, roster: &Roster) -> Vec<AssignedCommand> {
     let mut assignments = Vec::new();
     for purpose in [CommandPurpose::Setup, CommandPurpose::Driver] {
@@ -62,7 +63,7 @@ impl ClusterProgress {
         drivers.filter_map(|it| Some((it, it.suite.as_ref()?)))
     }
 
-    /// Records the result of a command if that is a test. `problem` is a verb phrase.
+    /// Records the result of the command at `index` if it is a test. `problem` is a verb phrase.
     pub(crate) fn record_test_result(&mut self, index: usize, problem: Option<&str>) {
         let command = &mut self.assignments[index];
         let Some(suite) = &mut command.suite else { return };
@@ -70,7 +71,8 @@ impl ClusterProgress {
         suite.failure = problem.map(|problem| (event, problem.to_string()));
         suite.has_ever_failed |= problem.is_some();
         suite.began = Some(command.last_start);
-        // A test without timeouts of its own can hang on a connection that a fault has dropped.
+        // Derive a timeout for the repetitions from this execution's duration. A test without
+        // timeouts of its own can hang on a connection that a fault has dropped.
         let (title, took) = (command.title.clone(), self.now.saturating_sub(command.last_start));
         let limit =
             Span::secs(2 * took.as_nanos().div_ceil(1_000_000_000)) + DEFAULT_COMMAND_TIMEOUT;

@@ -19,8 +19,8 @@ const COPY_COUNTS: [u32; 3] = [1, 2, 4];
 const SERIAL_ROUND_ODDS: u64 = 4;
 /// One in this many drivers is left out of a run.
 const OMISSION_ODDS: u64 = 4;
-/// The timeout of the commands that run without faults, and the extra time of a driver that a
-/// `finally_` command depends on.
+/// The timeout of the commands that run without faults. A driver that must complete for a
+/// `finally_` command gets this much time on top of the run's duration.
 const TIMEOUT: Span = Span::secs(600);
 const SIGKILL: i32 = 9;
 
@@ -31,7 +31,7 @@ pub(super) struct Slot {
     starts: Option<SpanRange>,
     /// The last round for which `is_wanted` has been decided.
     round: Option<u64>,
-    /// Whether the command is waiting to start once no running command excludes it.
+    /// Whether the command is waiting to start. It starts once no conflicting command is running.
     is_wanted: bool,
 }
 
@@ -42,9 +42,9 @@ pub(super) struct Template {
     round_length: Span,
     /// Whether the commands wait for a program to report `setup_complete`.
     pub(super) awaits_setup: bool,
-    /// Whether the run prefers an `eventually_` command, and so kills the drivers at the calm.
+    /// Whether the drivers are killed when the calm begins, to run an `eventually_` command.
     kills_drivers: bool,
-    /// Why a driver did not complete, which rules out a `finally_` command.
+    /// Why a driver did not complete. If this is set, the `finally_` command is skipped.
     interruption: Option<String>,
     /// Pairs of a reason code and a sentence.
     warnings: Vec<(&'static str, String)>,
@@ -61,8 +61,8 @@ fn choose<T: Copy>(random: &mut Stream, items: &[T]) -> Option<T> {
     (!items.is_empty()).then(|| items[random.below(items.len() as u64) as usize])
 }
 
-/// Returns the commands that a run uses, in the order of their phases. A `finally_` command may be
-/// followed by an `eventually_` command, which replaces it if a driver does not complete.
+/// Returns the commands that a run uses, in the order of their phases. An `eventually_` command may
+/// follow the `finally_` command as a fallback, which runs instead if a driver does not complete.
 fn select<'c>(all: &'c [TestCommand], random: &mut Stream) -> Vec<&'c TestCommand> {
     let mut templates = Vec::new();
     for command in all.iter().filter(|command| command.role().is_some()) {
@@ -103,13 +103,13 @@ impl AssignedCommand {
         self.role().is_some_and(Role::is_driver)
     }
 
-    /// Returns true if the command is stopped with a warning when it exceeds its timeout, because
-    /// Antithesis does not limit how long it runs.
+    /// Returns true if a timeout only stops this command with a warning, instead of failing the
+    /// run. Antithesis does not limit how long such a command runs.
     pub(crate) fn may_overrun(&self) -> bool {
         self.role().is_some_and(Role::runs_under_faults) && self.within.is_none()
     }
 
-    /// Lets a test command leave background processes, and keeps it from ignoring its termination.
+    /// Allows a test command to leave background processes, and makes SIGKILL its stop signal.
     pub(crate) fn configure(&self, command: &mut Command) {
         if self.slot.is_some() {
             command.ends_with_first_process = true;
@@ -227,7 +227,7 @@ impl ClusterProgress {
         }
     }
 
-    /// Returns true if a driver or an anytime command waits to start.
+    /// Returns true if `command`, a driver or an anytime command, is waiting to start.
     pub(super) fn is_wanted(&self, command: &AssignedCommand) -> bool {
         command.slot.as_ref().is_some_and(|slot| slot.is_wanted)
             && self.members[command.node.index()].status == Status::Ready
@@ -250,8 +250,8 @@ impl ClusterProgress {
         }
     }
 
-    /// Returns true if a final command is skipped. `finally_` is skipped if a driver was
-    /// interrupted. `eventually_` is skipped unless a driver was, or the run kills its drivers.
+    /// Returns true if a final command is skipped. `finally_` runs only if no driver was
+    /// interrupted. `eventually_` runs only if a driver was interrupted or `kills_drivers` is set.
     pub(super) fn is_skipped(&self, command: &AssignedCommand) -> bool {
         let is_interrupted = self.template.interruption.is_some();
         match command.role() {
@@ -261,7 +261,7 @@ impl ClusterProgress {
         }
     }
 
-    /// Returns false if the command must wait for a driver that has never started.
+    /// Returns false if `command` is a test command that must wait until some driver has started.
     pub(super) fn has_had_load(&self, command: &AssignedCommand) -> bool {
         command.slot.is_none() || !self.lacks_load()
     }
