@@ -64,8 +64,8 @@ impl Evidence {
         found.map(|(cache, _, time, event)| (*cache, *time, *event))
     }
 
-    /// Returns true if the cache granted the later lease of two fills after the earlier one had
-    /// expired, or had been lost in a crash.
+    /// Returns true if the earlier lease of `fills` was no longer valid when the cache granted the
+    /// later one. A lease lapses when it expires or when the cache crashes.
     pub(super) fn had_lease_lapsed(
         &self,
         world: &dyn World<Cache>,

@@ -53,7 +53,7 @@ pub(super) fn properties() -> Properties<Consul> {
         .eventually(
             "consumers-know",
             "Every consumer knows the instances on all machines that are up, and no others.",
-            // A node that reaches a mark is in a handler, where its state cannot be compared.
+            // Skip marks: they can occur inside a handler, where the node's state is not visible.
             |world, moment| !matches!(moment, Moment::Mark(..)) && consumers_are_up_to_date(world),
         )
         .requires_kind(CONSUMER)

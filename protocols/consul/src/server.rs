@@ -90,9 +90,9 @@ impl Server {
         self.raft.serve(cx, cx.id(), request);
     }
 
-    /// Handles a direct or forwarded request. Stale reads are served locally, and all other
-    /// requests are routed to the leader. So are the stale reads of a server that has not reached
-    /// a leader since it booted (`canServeReadRequest` in agent/consul/rpc.go).
+    /// Handles a direct or forwarded request. Stale reads are served locally once the server has
+    /// recovered and reached a leader since booting (`canServeReadRequest` in agent/consul/rpc.go).
+    /// All other requests are routed to the leader.
     fn handle_request(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
         let operation = request.operation();
         let stale = self.config.consistency == ReadMode::Stale && caller.is_client();

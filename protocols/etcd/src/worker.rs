@@ -38,7 +38,7 @@ pub struct Worker {
     /// Whether the store has reported that the session lease no longer exists.
     session_ended: bool,
     session_ids: UniqueIds,
-    /// A power of ten that exceeds the number of nodes. A lease id ends in the number of its node.
+    /// A power of ten above the number of nodes, so that a lease id ends in its node's number.
     lease_multiplier: u64,
     renewals: Renewals,
     stage: WorkerStage,

@@ -21,8 +21,8 @@ pub struct Consumer {
     /// Sequence number of the most recent call.
     call_number: u64,
     call_pending: bool,
-    /// Whether the consumer still waits for the first instance of a new cluster. Calls begin after
-    /// that, so that a run without faults has no failed calls.
+    /// True on the first boot until `list` has an instance. The consumer makes no calls until then,
+    /// so that a run without faults has no failed calls.
     is_starting: bool,
 }
 

@@ -27,7 +27,7 @@ impl Failover {
         registries[self.index % registries.len()]
     }
 
-    /// Returns true if `client` has left its first registry since it booted.
+    /// Returns true if `client` has failed over to another registry since it booted.
     pub(super) fn has_moved(&self, client: NodeId) -> bool {
         self.index != client.index()
     }

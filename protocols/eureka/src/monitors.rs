@@ -32,7 +32,7 @@ pub(super) fn properties() -> Properties<Eureka> {
         .eventually(
             "registries-agree",
             "Every registry lists exactly the running instances.",
-            // A node that reaches a mark is in a handler, where its state cannot be compared.
+            // Skip marks: they can occur inside a handler, where the node's state is not visible.
             |world, moment| !matches!(moment, Moment::Mark(..)) && registries_agree(world),
         )
         .explain_with_witnesses(move |world| {
@@ -57,15 +57,15 @@ fn check_self_preservation(world: Cluster<'_>, moment: Moment, evidence: &Eviden
     Err(PropertyFailure::new("evicted", message).with_witnesses(witnesses))
 }
 
-/// Checks that a cancelled instance does not reappear in a registry that removed it. Pairs are
-/// (registry, instance).
+/// Checks that a cancelled instance does not reappear in a registry that removed it. The keys of
+/// both maps are `(registry, instance)`.
 #[derive(Default)]
 struct CancellationMonitor {
-    /// The instances that have used several registries. Eureka keeps no record of a cancellation,
-    /// so a registration that travels through another registry can arrive after it.
+    /// The instances that have switched registries, which are not checked. Eureka keeps no record
+    /// of a cancellation, so a registration relayed by another registry can arrive after it.
     failed_over: VecSet<NodeId>,
-    /// The version of each registration. After the removal of an old version, the registration of
-    /// the current one can still be on its way.
+    /// The version of each registration. Only the removal of the current version counts: when an
+    /// old version is removed, the current registration may still be in flight.
     registered: VecMap<(NodeId, NodeId), Dirty>,
     removed: VecMap<(NodeId, NodeId), EventId>,
 }

@@ -259,8 +259,8 @@ impl Runtime<MemberId> for RuntimeAdapter<'_, '_> {
                 self.cx.note(format_args!("considers {} down", name.node));
             }
             Notification::Rejoin(_) => {
-                // A new identity is disconnected without an `Idle`, and then starts no timer. If
-                // the node still knows a live member, `Active` follows.
+                // foca disconnects a renewed identity without sending `Idle`, and starts no timer.
+                // So clear `joined` to retry joining. `Active` follows if a live member is known.
                 *self.joined = false;
                 self.cx.count("renewals", 1);
                 self.cx.mark("rejoined");

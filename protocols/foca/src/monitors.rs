@@ -24,7 +24,7 @@ pub(super) fn properties() -> Properties<Foca> {
         .eventually(
             "membership-converges",
             "The member list of every running node contains exactly the running nodes.",
-            // A node that reaches a mark is in a handler, where its state cannot be compared.
+            // Skip marks: they can occur inside a handler, where the node's state is not visible.
             |world, moment| !matches!(moment, Moment::Mark(..)) && membership_converged(world),
         )
         .explain_with_witnesses(move |world| history.borrow().explain_disagreement(world))

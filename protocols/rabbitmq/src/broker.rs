@@ -79,7 +79,7 @@ impl Broker {
     fn check_timeouts(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Look, TIMEOUT_CHECK_INTERVAL);
         let (now, own_id) = (cx.now(), cx.id());
-        // A consumer learns from its next heartbeat that the leader has closed its channel.
+        // Also drop channels that the leader closed. Consumers find out at their next heartbeat.
         self.channels.retain(|channel, last_seen| {
             now.since(*last_seen) <= self.config.heartbeat
                 && !self.raft.service().has_closed(*channel)
@@ -144,7 +144,7 @@ impl Broker {
         }
     }
 
-    /// A resent request does not reopen an expired channel, whose deliveries have been dropped.
+    /// Opens `channel`. A resent request cannot reopen an expired channel: its deliveries are gone.
     fn open_channel(&mut self, channel: Channel, now: LocalTime) {
         let is_new = self.opened.insert(channel.consumer, channel.number) != Some(channel.number);
         if is_new || self.channels.contains_key(&channel) {

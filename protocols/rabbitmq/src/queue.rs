@@ -41,7 +41,7 @@ pub struct Queue {
     turns: VecDeque<Channel>,
     /// Messages that exceeded the delivery limit.
     dead: Vec<Message>,
-    /// The number of each consumer's newest channel that has been closed.
+    /// For each consumer, the highest number among its closed channels.
     #[serde(default)]
     closed: VecMap<NodeId, u64>,
 }

@@ -135,8 +135,8 @@ impl Timeline {
         *before = now;
     }
 
-    /// Returns the messages that each running consumer held when it was last at rest. The world
-    /// does not show the memory of a consumer that is waiting for its disk.
+    /// Returns the messages that each running consumer held when it was last at rest. Monitors
+    /// cannot read the current state of a consumer while it waits for its disk.
     pub(super) fn unprocessed_messages(&self) -> impl Iterator<Item = u64> {
         self.consumers.values().flat_map(|consumer| &consumer.unprocessed).copied()
     }

@@ -18,8 +18,8 @@ type Write = (Offset, KvOp);
 pub(super) struct LostWrites {
     nodes: VecMap<NodeId, Dataset>,
     shards: VecMap<Shard, Account>,
-    /// The result for each write of a closed account. A write that was retried is lost only if
-    /// every attempt is.
+    /// Whether each write is lost, as decided by `close_accounts`. A retried write is lost only if
+    /// all of its attempts are lost.
     is_lost: BTreeMap<KvOp, bool>,
 }
 
@@ -58,7 +58,7 @@ impl LostWrites {
         }
     }
 
-    /// Returns the number of writes that succeeded for their client, and are lost.
+    /// Returns the number of lost writes among those that a client saw succeed.
     pub(super) fn count(mut self, history: &HistoryOf<RedisCluster>) -> u64 {
         self.close_accounts(|_| true);
         let succeeded = history.operations.iter().filter(|call| {

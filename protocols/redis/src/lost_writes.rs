@@ -10,7 +10,7 @@ use squall::prelude::*;
 use squall::sorted::VecMap;
 use std::collections::BTreeMap;
 
-/// Tracks the acknowledged writes, and the history of the primary.
+/// Tracks the acknowledged writes, and which replication history the primary has.
 #[derive(Default)]
 pub(super) struct LostWrites {
     parents: VecMap<ReplicationId, Option<Position>>,
@@ -20,7 +20,7 @@ pub(super) struct LostWrites {
     primaries: VecMap<NodeId, (Epoch, ReplicationId)>,
     /// The replication id of the configured primary.
     primary_history: Option<ReplicationId>,
-    /// The writes that servers have acknowledged in each history, in the order of their offsets.
+    /// The acknowledged writes of each replication history, in offset order.
     acknowledged: VecMap<ReplicationId, Vec<(Offset, StoreOp)>>,
     /// Whether the configured primary has ever lacked a write that a server had acknowledged.
     pub(super) has_missed_write: bool,
@@ -53,7 +53,7 @@ impl LostWrites {
         }
     }
 
-    /// Returns the number of writes that succeeded for their client, and that the primary lacks.
+    /// Returns the number of writes that a client saw succeed but that the primary lacks.
     pub(super) fn count(&self, history: &HistoryOf<Redis>) -> u64 {
         let kept = self.kept_offsets();
         // A write that was retried can be in several histories.
@@ -70,7 +70,7 @@ impl LostWrites {
     /// Records a server's history and role, and the writes that it has just acknowledged. Returns
     /// true if it was demoted, or acknowledged a write without being the configured primary.
     fn observe_server(&mut self, id: NodeId, server: &Server) -> bool {
-        // A replica also starts a history, when it loads its append-only file.
+        // Record replicas too: a replica starts a new history when it loads its append-only file.
         self.parents.entry(server.history.id).or_insert(server.history.parent);
         if !server.is_primary() {
             return self.primaries.remove(&id).is_some();
@@ -83,8 +83,9 @@ impl LostWrites {
         !writes.is_empty() && Some(server.history.id) != self.primary_history
     }
 
-    /// Returns the offset up to which the configured primary has each history. The writes of a
-    /// server that an unfinished failover has promoted may still survive, and count as kept.
+    /// Returns, for each replication history, the offset up to which the configured primary has it.
+    /// If an unfinished failover has promoted a server, that server's writes also count as kept,
+    /// because they may still survive.
     fn kept_offsets(&self) -> VecMap<ReplicationId, Offset> {
         let (mut kept, whole) = (VecMap::new(), Offset(u64::MAX));
         let mut next = self.primary_history.map(|id| Position { id, offset: whole });

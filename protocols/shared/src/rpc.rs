@@ -1,5 +1,5 @@
-//! Client requests to a replicated service whose servers forward them to the leader: the choice of
-//! a server, and the text of the messages in traces.
+//! Helpers for replicated services whose servers forward client requests to the leader. They choose
+//! the server for a request, and format the messages for traces.
 //!
 //! The length of a message's `Debug` output is its default size, so changing a text changes runs.
 

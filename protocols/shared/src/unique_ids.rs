@@ -2,10 +2,10 @@
 
 use squall::prelude::*;
 
-/// Generates ids that are unique on one node. The first ids of each boot are short, for traces.
+/// Generates ids that are unique on one node. Each boot begins with small ids, for readable traces.
 #[derive(Debug)]
 pub struct UniqueIds {
-    /// The number of consecutive ids that belong to one boot.
+    /// The size of a block: a range of consecutive ids that is reserved for one boot.
     block: u64,
     restarts: u32,
     generated: u64,
@@ -23,7 +23,7 @@ impl UniqueIds {
         self.generated += 1;
     }
 
-    /// Returns the current id. Each further block of a boot starts 2^32 after the previous one.
+    /// Returns the current id. When a boot uses up a block, its next block starts 2^32 higher.
     #[must_use]
     pub fn current(&self) -> u64 {
         let (blocks, offset) = (self.generated / self.block, self.generated % self.block);

@@ -20,7 +20,7 @@ pub(crate) fn count_runs_reaching(scenario: &Check, mark: &str) -> usize {
     scenario.clone().outcomes().filter(|(_, outcome)| reached(outcome)).count()
 }
 
-/// Returns the value of the count `measure` in each run.
+/// Returns each run's value of the counter named `measure`.
 pub(crate) fn counts(scenario: &Check, measure: &str) -> Vec<u64> {
     let count = |(_, outcome): (u64, Outcome)| {
         let found = outcome.stats.measures.iter().find(|it| it.name == measure);

@@ -237,7 +237,7 @@ fn durability_is_judged_by_membership_of_commit() {
     squall::check::<Raft>().scenario(text).seeds(50..55).holds();
 }
 
-/// The deposed leader is not at rest at the end, because it still works through its inbox.
+/// The deposed leader is still processing its inbox when the run ends, so it is not at rest.
 #[test]
 fn overloaded_cluster_names_the_server_that_lags() {
     let text = "

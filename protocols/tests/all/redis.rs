@@ -91,8 +91,8 @@ fn replicas_continue_from_snapshot_of_restarted_primary() {
         .holds();
 }
 
-/// Returns the lost writes of runs in which a primary and its replica acknowledge 16 writes, and
-/// then suffer `faults`.
+/// Returns the number of lost writes in each run. A primary with one replica acknowledges 16
+/// writes, and then `faults` are injected.
 fn lost_writes(append_only: bool, faults: &str) -> Vec<u64> {
     let text = format!(
         "faults = [{faults}]

@@ -39,7 +39,7 @@ fn writes_are_lost_with_disk_of_master_unless_replica_takes_over() {
     scenario.set("faults.wipe.wipe.down=8s").seeds(0..10).holds();
 }
 
-/// n1 returns empty and resynchronises n4, while its other replica n7 is cut off.
+/// Master n1 restarts empty and resynchronises replica n4, while replica n7 is partitioned away.
 #[test]
 fn writes_missing_from_restarted_master_return_with_promoted_replica() {
     let lost_writes = |faults: &str| {

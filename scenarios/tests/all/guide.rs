@@ -262,7 +262,7 @@ fn relative_links_name_existing_pages() {
     }
 }
 
-/// CI checks the files, and a page needs a copy because Markdown cannot include one.
+/// Markdown cannot include files, so the guide has copies of the YAML files that CI checks.
 #[test]
 fn yaml_in_the_guide_equals_the_recipe_files() {
     let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(GUIDE);

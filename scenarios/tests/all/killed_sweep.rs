@@ -69,7 +69,7 @@ fn killed_sweep_keeps_earlier_findings() {
         let groups = summary["groups"].as_array().expect("a list of groups").iter();
         groups.map(|group| format!("{}.json", group["stem"].as_str().expect("a stem"))).collect()
     };
-    // A sweep of another scenario neither reports the findings nor loses them.
+    // A sweep of another scenario must neither report nor delete the killed sweeps' findings.
     assert_eq!(reported("raft/steady"), BTreeSet::new());
     let resumed = reported("raft/bugs/*");
     assert!(kept.is_subset(&resumed), "lost: {:?}", kept.difference(&resumed));

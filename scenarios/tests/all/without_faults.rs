@@ -7,7 +7,7 @@ use squall::engine::scenario::Document;
 use squall_scenarios::catalogue;
 use std::process::Command;
 
-/// The scenarios with faults whose violation is not said to need one.
+/// The scenarios that still violate a property when their faults are removed.
 const NEEDS_NO_FAULT: [&str; 2] = ["etcd/serializable-reads", "raft/bugs/commit-index-regress"];
 
 /// Settings that remove a faulty network, or restate a bound for a run without faults.
@@ -68,7 +68,7 @@ fn milestones_of_anomalies_need_their_faults() {
     }
 }
 
-/// Self-preservation also begins without a fault, so the anomaly is in the failed calls.
+/// Self-preservation can begin without a fault, so this test checks the failed calls instead.
 #[test]
 fn eureka_calls_fail_only_if_instances_are_killed() {
     let summary = run_without_faults("eureka/killed-instances");

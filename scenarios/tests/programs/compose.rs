@@ -194,7 +194,7 @@ services:
     assert!(output.contains(" crashes") && output.contains(" partitions"), "{output}");
 }
 
-/// `.ci/long compose` compares all values of these projects with those of Compose.
+/// `.ci/long compose` also compares every value in these projects with Docker Compose's result.
 pub(crate) fn files_are_merged_as_compose_merges_them() {
     let project = Project::new("merge", "");
     let describe = |name: &str| {

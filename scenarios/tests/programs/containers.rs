@@ -1,4 +1,4 @@
-//! Tests that the services of a Compose project have the files and the habits of containers.
+//! Tests that the services of a Compose project have the files and behaviour of real containers.
 
 use crate::compose::Project;
 use crate::images::builder::{Layer, write_layout};
@@ -26,7 +26,7 @@ fn with_server(project: Project) -> Project {
     project
 }
 
-/// Returns the arguments of each `say` in a run that passes.
+/// Runs the project, which must pass, and returns the arguments of each `say` in its script.
 #[track_caller]
 fn said(project: &Project, arguments: &str) -> Vec<String> {
     let output = project.expect(0, &format!("run {arguments} --logs"));

@@ -94,7 +94,7 @@ pub(crate) fn run_reports_each_failed_assertion_unless_it_is_allowed() {
     let continued = run_json(&project, 1, "pinned.json");
     assert_eq!(continued["violation"]["cause"], "early");
 
-    // The plans of earlier releases lack this key.
+    // Imitate a plan from an earlier release, which lacks `continues_after_assertions`.
     let mut repro = read_json(&project, "pinned.json");
     repro["plan"]["config"].as_object_mut().expect("a table").remove("continues_after_assertions");
     let project = project.with("old.json", repro.to_string());
@@ -118,7 +118,8 @@ pub(crate) fn known_assertion_hides_no_later_one() {
     let output = project.expect(1, &format!("{sweep} {bug} --out third"));
     assert_mentions(&output, &["\"late\" is false"]);
     project.expect(1, "merge third --out merged");
-    // Only the first seed is rerun, but the later failure of each seed counts.
+    // Each seed fails twice. Both failures count for all seeds, though only the first seed is
+    // rerun.
     project.expect(1, &format!("sweep compose.yaml --seeds 3 --no-shrink {bug} --out fourth"));
     let summary = read_json(&project, "fourth/summary.json");
     let groups = summary["groups"].as_array().expect("the summary has groups");

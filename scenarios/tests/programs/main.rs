@@ -34,7 +34,7 @@ fn is_tracing_forbidden() -> bool {
     String::from_utf8_lossy(&report).contains("programs cannot run here")
 }
 
-/// The tests of real servers are reported as ignored unless those are installed.
+/// Returns the tests that need Redis and etcd. They are ignored unless both are installed.
 fn server_trials(skip: bool) -> impl IntoIterator<Item = Trial> {
     let is_missing = |server| Command::new(server).arg("--version").output().is_err();
     let skip = skip || ["redis-server", "etcd"].into_iter().any(is_missing);

@@ -8,8 +8,8 @@ use std::sync::OnceLock;
 #[doc(hidden)]
 pub use crate::compat::markup::*;
 
-/// Tells a `Debug` implementation whether it writes for people. Other text may affect a simulation,
-/// and must not change.
+/// Tells a `Debug` implementation whether its output is only for display to people. Any other
+/// `Debug` output may affect a simulation, so its format must not change.
 #[doc(hidden)]
 pub static IS_FOR_PEOPLE: OnceLock<fn() -> bool> = OnceLock::new();
 

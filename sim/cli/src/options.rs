@@ -9,8 +9,8 @@ use squall_engine::logs::LogFilter;
 use squall_explore::sweep::StrategyKind;
 use std::time::Duration;
 
-/// Returns `sets`, followed by the setting for `--deny-warnings` if `is_denied` is true. As a
-/// setting, the flag also reaches suggested commands, repros and `squall merge`.
+/// Returns `sets`, plus the assignment equivalent to `--deny-warnings` if `is_denied` is true. In
+/// that form, the flag carries over to suggested commands, repros and `squall merge`.
 pub(crate) fn with_denied_warnings(sets: &[String], is_denied: bool) -> Vec<String> {
     let mut sets = sets.to_vec();
     if is_denied {

@@ -336,7 +336,7 @@ impl Members {
     }
 }
 
-/// A server's applied index, and the event at which the server started or changed that index.
+/// A server's applied index, with the event at which the index last changed or the server started.
 #[derive(Clone, Copy)]
 struct AppliedProgress {
     server: NodeId,
@@ -415,8 +415,8 @@ impl AllApplied {
         Some(AppliedProgress { server, index, event: self.changed_at.get(server) })
     }
 
-    /// Describes the gap between the lowest and the highest applied index, including those of busy
-    /// servers. The last witness is the last progress of the server that is behind.
+    /// Describes the gap between the lowest and the highest applied index, including busy servers.
+    /// The last witness is the event at which the lagging server last made progress.
     fn explain_lag<P: RaftProtocol>(&self, world: Cluster<'_, P>) -> (String, Vec<EventId>) {
         let members = self.members.nodes.iter().filter_map(|id| self.progress(*id));
         let running = (0..world.size()).filter_map(|index| self.progress(NodeId::node(index)));

@@ -47,7 +47,7 @@ impl Project {
         fs::read_to_string(self.0.join(name)).unwrap_or_default()
     }
 
-    /// Writes the scenario. `keys` are those of the program, and may be followed by other tables.
+    /// Writes the scenario. `keys` is TOML for the program's table, and may end with other tables.
     fn configure(&self, keys: &str) {
         let header = "format = 1\n[scenario]\nprotocol = 'programs'\nduration = '10s'\n\
                       [cluster]\nnodes = 1\n[config.programs.node]";
@@ -183,8 +183,8 @@ pub(crate) fn health_check_decides_readiness() {
     project.run(&format!("{}\n{once}", keys(60)), 0);
 }
 
-/// Only root has other ids here, since `newuidmap` is not on the `PATH`. `.ci/long images` covers
-/// subordinate ids.
+/// `newuidmap` is not on the `PATH`, so the entrypoint can switch users only if the test runs as
+/// root. `.ci/long images` covers subordinate ids.
 pub(crate) fn entrypoint_drops_privileges_or_gets_advice() {
     let project = Project::new("privileges");
     let mut layer = script(
@@ -212,7 +212,7 @@ pub(crate) fn run_is_independent_of_the_cache() {
     let outputs = [("a", "022"), ("longer-name", "077")].map(|(name, umask)| {
         let project = Project::new(&format!("independent-{name}"));
         let mut layer = script(observe);
-        // This needs several calls of `getdents64`.
+        // Listing this many files takes several calls of `getdents64`.
         (0..2000).for_each(|index| layer.file(&format!("many/{index}"), 0o644, "x"));
         project.build("image", &json!({"Cmd": ["main"]}), layer);
         project.configure("image = 'image'");
@@ -226,7 +226,7 @@ pub(crate) fn run_is_independent_of_the_cache() {
     assert_eq!(outputs[0], outputs[1]);
     let words: Vec<&str> = outputs[0].split_whitespace().collect();
     assert!(words.contains(&"999") && words.contains(&"1700000000"), "{}", outputs[0]);
-    // The order is the tracer's, whichever file system has the cache.
+    // The tracer fixes the order of directory entries, regardless of the cache's file system.
     let names = words.iter().skip_while(|word| **word != "/many:").skip(2).step_by(2);
     assert_eq!(names.take(5).copied().collect::<Vec<_>>(), [".", "..", "658", "659", "638"]);
 }
@@ -325,7 +325,7 @@ pub(crate) fn bad_settings_are_one_error_with_their_line() {
     }
 }
 
-/// The links of an image lead to files of the image, also when the tracer follows them.
+/// Symlinks in an image resolve inside the image, even when the tracer itself follows them.
 pub(crate) fn links_of_the_image_never_lead_to_the_host() {
     let project = Project::new("links");
     project.write("outside/conf/file", "intact");

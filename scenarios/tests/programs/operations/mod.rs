@@ -106,7 +106,7 @@ pub(crate) fn repeated_creation_is_found_in_a_list_and_by_its_result() {
     }
 }
 
-/// The run is so short that each operation completes only in its extension.
+/// The scenario is so short that operations complete only in the extra time added at its end.
 pub(crate) fn verify_counts_operations_that_succeed_late() {
     let project = Project::with_operations("late", ORDERS);
     let short = "--set scenario.duration=1ms --set scenario.calm=0s --set chaos={}";

@@ -79,9 +79,9 @@ fn is_read(call: &Call) -> bool {
     matches!(call.function.as_str(), "read" | "get" | "r")
 }
 
-/// Distinguishes `""` from nil if a history writes `""`, reads nil and never appends. Other
-/// histories, such as Porcupine's, read a missing key as `""`. Returns true if the history was
-/// changed.
+/// Makes `""` a value distinct from nil, if the history writes `""`, reads nil and never appends.
+/// In other histories, such as Porcupine's, `""` means a missing key. Returns true if the history
+/// was changed.
 pub(crate) fn distinguish_empty_strings(setup: &mut [Call], calls: &mut [Call]) -> bool {
     let is_empty = |datum: &Datum| matches!(datum, Datum::Text(text) if text.is_empty());
     let writes_empty = |call: &Call| match (call.function.as_str(), call.value.list()) {

@@ -1,5 +1,5 @@
 //! Rejects a completion whose value does not match its invocation. The checkers use only one of the
-//! two values, so they would check a history that nobody recorded.
+//! two values, so a mismatch would make them check a different history from the recorded one.
 
 use crate::format::{Call, Datum, FormatError, Outcome};
 use crate::internal::{CompletedCall, Transcript};
@@ -27,8 +27,8 @@ const REPEATING: [&str; 16] = [
 /// The texts that acknowledge an operation, in lower case.
 const ACKNOWLEDGEMENTS: [&str; 7] = ["", "ok", "ack", "done", "success", "stored", "written"];
 
-/// If most completions of an operation differ from their argument, and at least this many do, they
-/// are treated as results (such as revisions or lengths) rather than as mismatches.
+/// If at least this many completions of an operation differ from their argument, and they are the
+/// majority, their values count as results (such as revisions or lengths) and not as mismatches.
 const OWN_RESULTS_MIN: usize = 3;
 
 /// Checks the completions of a history without transactions. Returns a note for each operation
@@ -83,7 +83,7 @@ pub(super) fn check_arguments(
     Ok(notes)
 }
 
-/// Returns true if `result` has the form of `argument`, but other contents.
+/// Returns true if `result` has the same type as `argument` but a conflicting value.
 fn contradicts(function: &str, argument: &Datum, result: &Datum) -> bool {
     let is_lock = matches!(function, "acquire" | "lock");
     match (argument, result) {

@@ -136,8 +136,8 @@ fn count_linked(increments: &[(&Call, i64)], initial: i64, returns_new: bool) ->
     if has_start { increments.iter().filter(is_linked).count() } else { 0 }
 }
 
-/// Returns the variant of the model `counter` that checks the results of the increments in `case`,
-/// or the model of `case` if there are none. Results whose meaning is unclear are an error.
+/// Selects the variant of the `counter` model that checks the increments' results. Keeps the model
+/// of `case` if the increments have no results. Fails if the meaning of the results is unclear.
 pub(super) fn select_variant(
     case: &CheckInput<'_>,
     reporter: &mut Reporter<'_>,
@@ -185,7 +185,7 @@ fn infer_variant(
     let model = |name| select_model(Some(name), &case.transcript.recording);
     let own: Vec<_> = increments.iter().filter(|it| is_own_result(it)).collect();
     let Call { function, line, .. } = own[0].0;
-    // The first increment of each key returns its argument as the new value.
+    // Discount one increment per key: the first one's new value can equal its argument.
     let keys: FixedMap<_, ()> = increments.iter().map(|it| (&it.0.key, ())).collect();
     let are_mostly_own = 2 * own.len() >= increments.len() - keys.len();
     if !is_ordered && are_mostly_own {
@@ -204,7 +204,8 @@ fn infer_variant(
         reporter.read_as += &format!(
             "\nthe results of `{function}` look like values; to ignore them, use --model {READS}"
         );
-        // One pending increment can make new values look like old ones, and conversely.
+        // One pending increment can make new values look like old ones, or the reverse. So use
+        // `other` if the history violates only `closest`.
         let is_other =
             check(other)? != CheckVerdict::Violated && check(closest)? == CheckVerdict::Violated;
         return model(if is_other { other } else { closest });

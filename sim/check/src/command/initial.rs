@@ -9,7 +9,7 @@ use crate::format::{Call, Datum, Outcome, Recording};
 use crate::internal::FixedMap;
 use crate::txn::{Transactions, Txn, TxnOp, TxnOutcome, Versions};
 
-/// The replacement for nil in the file, on keys whose initial value has been renamed to nil.
+/// Replaces a nil from the file on keys where nil now stands for the initial value.
 const ABSENT: &str = "absent";
 
 /// Returns the writes that set registers to `initial`, which is either a map from keys to values or
@@ -64,8 +64,8 @@ fn is_empty(value: &Datum) -> bool {
     *value == Datum::Nil || value.text() == Some("")
 }
 
-/// Renames the values that `setup` writes to nil, the version that precedes all others at every
-/// isolation level. On those keys, a nil in the file becomes an ordinary value.
+/// Renames each key's initial value, which `setup` writes, to nil. Nil precedes all other versions
+/// at every isolation level. On those keys, a nil in the file becomes an ordinary value.
 pub(super) fn rebase_registers(setup: &Txn, history: &mut Transactions, versions: &mut Versions) {
     let nil = history.values.iter().position(|name| name == "nil").unwrap_or_else(|| {
         history.values.push(String::from("nil"));

@@ -366,7 +366,8 @@ fn infer_model(recording: &Recording) -> Result<&'static FileModel, CheckError> 
     }
 }
 
-/// Returns true if at least half of the results look like sums: not 0, 1 or the call's argument.
+/// Returns true if at least half the results look like sums, that is, numbers other than 0, 1 and
+/// the call's argument.
 fn has_sums(calls: &[Call]) -> bool {
     let (mut results, mut sums) = (0, 0);
     for call in calls {
@@ -378,7 +379,7 @@ fn has_sums(calls: &[Call]) -> bool {
     results > 1 && 2 * sums >= results
 }
 
-/// Returns a note if a call read the same element of a set twice, which Jepsen accepts too.
+/// Returns a note if a read of a set has a duplicate element. As in Jepsen, that is not an error.
 fn describe_repeated_element(call: &Call) -> Option<String> {
     let Outcome::Ok { value: Datum::List(elements), .. } = &call.outcome else { return None };
     let mut seen: FixedMap<&Datum, ()> = FixedMap::default();

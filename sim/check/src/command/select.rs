@@ -110,8 +110,8 @@ fn resolve_options(
     Ok(options)
 }
 
-/// Returns a note if an unused timestamp field contradicts the order of the events, or else `""`.
-/// Fails instead if the file is a concatenation of logs, whose line order is meaningless.
+/// Returns a note if an unused timestamp field contradicts the event order, and `""` otherwise.
+/// Fails instead if the file concatenates per-process logs, whose line order is meaningless.
 fn describe_unused_times(transcript: &Transcript) -> Result<String, FormatError> {
     let Some(line) = transcript.unused_time_reversal else { return Ok(String::new()) };
     let problem = "a field that looks like a time decreases, but only `at` and `time` order the \
@@ -122,7 +122,7 @@ fn describe_unused_times(transcript: &Transcript) -> Result<String, FormatError>
     Ok(format!("\nline {line}: {problem}"))
 }
 
-/// Returns true if several processes have calls, and each has all of its own in one block.
+/// Returns true if there are several processes, and the calls of each process are contiguous.
 fn is_concatenation(calls: &[Call]) -> bool {
     let mut blocks: Vec<_> = calls.iter().map(|call| call.process).collect();
     blocks.dedup();

@@ -4,7 +4,7 @@ use squall_check::SplitMix64;
 use squall_check::command::{CheckOptions, CheckResult, CheckVerdict, LEVELS, check_file};
 use squall_check::format::Datum;
 
-/// A read with its result, or a write, on the key 0 or 1. A register is a list of one element.
+/// A read with its result, or a write, on key 0 or 1. Register values are one-element lists.
 #[derive(Clone)]
 enum Step {
     Read(usize, Vec<u32>),
@@ -57,7 +57,7 @@ fn to_edn(script: &Script, lists: bool) -> String {
     text
 }
 
-/// Tries every order of the transactions from `state`, or only those in session order.
+/// Returns true if a serial order from `state` explains the reads. `sessions` keeps process order.
 fn has_serial_order(script: &Script, state: &[Vec<u32>; 2], lists: bool, sessions: bool) -> bool {
     let can_run_first = |index: usize| {
         let (mut state, mut rest) = (state.clone(), script.clone());

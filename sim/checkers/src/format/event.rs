@@ -34,7 +34,7 @@ pub(super) enum Field {
     Index,
     Time,
     At,
-    /// A field such as `timestamp`. It orders nothing, because it may be a database's version.
+    /// A field such as `timestamp`. It may be a database version, so it does not order events.
     OtherTime,
     Final,
     // Fields of an exported run: the check settings, the client behind a process number, and the
@@ -99,7 +99,7 @@ pub(super) struct ProcessAllocator {
     /// The id, process and function name of each Porcupine call that has not returned. Concurrent
     /// calls from one client use separate lanes.
     pending_calls: Vec<(i64, Process, String)>,
-    /// Whether the file has had one of Porcupine's operations or events.
+    /// Whether a Porcupine operation or event has appeared in the file so far.
     pub(super) is_porcupine: bool,
 }
 
@@ -334,7 +334,7 @@ fn porcupine_result(output: Datum) -> Datum {
     }
 }
 
-/// Returns the key in a Porcupine output, unless it is Go's zero value of an unset field.
+/// Returns the key in a Porcupine output. `""` and 0 are Go's zero values, and count as unset.
 fn porcupine_result_key(output: &Datum) -> Option<Datum> {
     let is_set = |key: &&Datum| key.text() != Some("") && **key != Datum::Number(0);
     get_ignore_case(output, "key").filter(is_set).cloned()

@@ -354,7 +354,7 @@ impl TranscriptBuilder {
         Ok(())
     }
 
-    /// Ends a call with the most recent entry.
+    /// Records the most recent entry as the completion of `call`.
     fn record_outcome(&mut self, call: usize, kind: EntryKind, value: Datum, line: u64) {
         let (call, at) = (&mut self.calls[call], self.entry_infos.len() as u64);
         match kind {
@@ -478,7 +478,7 @@ impl TranscriptBuilder {
     }
 }
 
-/// Checks that the completion on `line` has the function of `call`, and its key or none.
+/// Checks that the completion on `line` has the same function as `call`, and the same key if any.
 pub(crate) fn check_same_operation(
     call: &Call,
     function: &str,

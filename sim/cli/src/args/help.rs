@@ -47,7 +47,7 @@ pub(super) const EXAMPLES: &[&str] = &[
     "doctor programs/etcd",
 ];
 
-/// Puts the examples of a subcommand before the rest of its closing text.
+/// Inserts a subcommand's examples at the start of its `after_help` text.
 pub(super) fn add_examples(command: clap::Command) -> clap::Command {
     let own = EXAMPLES.iter().filter(|it| it.split(' ').next() == Some(command.get_name()));
     let lines: String = own.map(|example| format!("  squall {example}\n")).collect();

@@ -122,7 +122,7 @@ pub(crate) enum Command {
 }
 
 impl Command {
-    /// Adds the `--set` for each `--request`, so that repros and suggested commands have it.
+    /// Converts each `--request` to a `--set`, so that repros and suggested commands include it.
     fn lower_requests(mut self) -> Command {
         match &mut self {
             Command::Run(RunArgs { requests, sets, .. })

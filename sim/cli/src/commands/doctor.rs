@@ -66,12 +66,12 @@ fn protocol_findings(catalogue: &Catalogue) -> Vec<(String, Finding)> {
     findings
 }
 
-/// Lists the software that the catalogue's scenarios lack. It does not affect the exit code, since
-/// a user may need none of those scenarios.
+/// Lists the software that the catalogue's scenarios need but the host lacks. This does not affect
+/// the exit code, since a user may need none of those scenarios.
 fn print_absent_software(catalogue: &Catalogue, console: &mut Console<'_>) -> Result<(), CliError> {
     let mut findings = Vec::new();
     for (name, _) in catalogue.scenarios() {
-        // The commands that run a scenario report its errors.
+        // Skip an invalid scenario. The commands that run it report its errors.
         let Ok(selected) = select_scenarios(catalogue, &[name.to_string()], &[], console) else {
             continue;
         };

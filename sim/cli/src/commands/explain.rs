@@ -125,7 +125,7 @@ fn format_explanation(
     if !explanation.ingredients.is_empty() || delays.is_none() {
         push_section_title(&mut lines, "needs", paint);
     }
-    // After a timeout, list untried faults too, since the messages of programs explain little.
+    // After a timeout, also list untried faults of real programs, whose messages are opaque.
     let is_listed = |it: &&Ingredient| {
         it.without != RemovalResult::Untried
             || timed_out && opaque_messages && it.kind == IngredientKind::Fault
@@ -157,7 +157,7 @@ fn format_explanation(
     lines
 }
 
-/// Says what a complete explanation of real programs costs, and what helps sooner.
+/// Formats the cost of a complete explanation for real programs, and faster alternatives.
 fn format_time_advice(run_ns: u64, is_shrunk: bool, paint: OutputStyle) -> Vec<String> {
     let mut lines = Vec::new();
     push_section_title(&mut lines, "incomplete", paint);

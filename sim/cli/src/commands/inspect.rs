@@ -82,7 +82,7 @@ pub(crate) fn inspect(
     if let Some(target) = find_unrecorded_target(catalogue, options, console)? {
         let (title, is_timed) = (format_title(&target.plan), target.time.is_some());
         match run_to_target(target, options, console) {
-            // The run may have ended before that time, which its recording shows.
+            // The run may have ended before the time in `--at`. Record it below to find out.
             Err(_) if is_timed => {}
             result => return print_inspection(&title, result?, options, console),
         }
@@ -212,7 +212,7 @@ fn find_recorded_target<'a>(
     Ok(Target { subject, plan, event, time, recording: Some(loaded.recording) })
 }
 
-/// Returns the protocol that reruns the plan of a trace, and announces the commands of that plan.
+/// Returns the protocol that can rerun a trace's plan, and prints the commands that the plan runs.
 fn find_subject_of_trace<'a>(
     catalogue: &'a Catalogue,
     path: &str,

@@ -164,7 +164,7 @@ fn show(
 
 fn open_at(view: &mut View, event: EventId) {
     if event != view.cursor {
-        // The greeting describes the event at which the replay opens by default.
+        // Clear the opening remark, which describes the default event and not this one.
         (view.cursor, view.remark) = (event, None);
     }
 }

@@ -17,7 +17,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-/// More parallel runs than this would mostly be discarded.
+/// The cap on `--jobs`. With more parallel runs, most of the results would be discarded.
 const JOBS_MAX: usize = 64;
 const ARCHIVE_NOTE: &str =
     "using the packed programs; for your own build, extract repro.json with tar and verify that";
@@ -109,8 +109,8 @@ pub(crate) fn verify(
     Ok(exit)
 }
 
-/// Returns the repros in a directory, without archives, which never run the current build. A
-/// damaged JSON file is included, so that it is reported.
+/// Returns the repros in a directory. Archives are skipped, because they never run the current
+/// build. Damaged JSON files are included, so that they are reported.
 fn list_repros(dir: &str) -> Result<Vec<String>, CliError> {
     let read_error = |error| CliError::Usage(files::format_read_error(Path::new(dir), &error));
     let mut paths = Vec::new();
@@ -212,7 +212,8 @@ impl Case<'_> {
         self.print_result(&result, file.as_deref(), console)
     }
 
-    /// Returns the path of a repro of `failure`, which is written unless it is the recorded run.
+    /// Saves a repro of `failure` and returns its path. If `failure` is the recorded run, returns
+    /// the path of the existing repro.
     fn save(&mut self, failure: &FailedRun) -> Result<String, CliError> {
         let FailedRun { run, is_shrunk, .. } = failure;
         if run.plan == self.repro.plan

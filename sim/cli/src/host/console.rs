@@ -326,7 +326,7 @@ pub(crate) fn with_process_console(f: impl FnOnce(&mut Console<'_>) -> u8) -> u8
     exit
 }
 
-/// Returns tomorrow's date on the host, by which a newly issued certificate is valid.
+/// Returns tomorrow's date on the host. A certificate issued today is valid by then.
 #[expect(clippy::disallowed_methods, reason = "`squall new` writes the date into a scenario")]
 pub(crate) fn tomorrow() -> Date {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();

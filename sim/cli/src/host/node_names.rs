@@ -1,4 +1,5 @@
-//! The [`ShortNames`] of the current command. `Console` is released, and cannot gain a field.
+//! The [`ShortNames`] of the current command. They are thread-local because `Console` is a released
+//! API and cannot gain a field.
 
 use squall_engine::scenario::tables::Cluster;
 use squall_explore::short_names::ShortNames;

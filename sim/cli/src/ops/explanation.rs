@@ -14,8 +14,8 @@ use squall_explore::explain::{
 use squall_explore::shrink::ShrinkError;
 use std::time::Duration;
 
-/// Explains a failure while showing a progress line. Once the deadline has passed, modified plans
-/// are skipped and only the original plan is run. Also returns the nanoseconds that its run took.
+/// Explains a failure while showing a progress line. After the deadline, modified plans are skipped
+/// and only the original plan is run. Also returns the original run's wall time in nanoseconds.
 pub(crate) fn explain_with_progress(
     (subject, plan, planner): (&dyn Subject, &Plan, Option<&Planner<'_>>),
     scope: Scope,

@@ -4,7 +4,7 @@ use crate::output::formatting::format_duration;
 use squall_engine::inspection::Inspection;
 use squall_engine::units::{Bytes, Span};
 
-/// The directory that receives the dump of a moment.
+/// The default directory for the cores and files that an inspection dumps.
 pub(crate) const INSPECT_DIRECTORY: &str = "squall-inspect";
 /// The directory that receives the core of a failure that `squall run` reports.
 pub(crate) const CORES_DIRECTORY: &str = "squall-cores";

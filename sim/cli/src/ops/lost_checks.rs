@@ -1,4 +1,4 @@
-//! Detects builds that lack the check which a repro failed, so that their passes show no fix.
+//! Detects that the current build lacks the check that a repro failed. A pass then proves no fix.
 
 use crate::ops::repro_file::regenerate_plan;
 use crate::ops::test_harness::{EXEC_SCENARIO, Harness};
@@ -30,7 +30,8 @@ fn find_lost_detector(executor: &Executor<'_>, repro: &Repro) -> Option<String> 
     Some(format!("this build lacks {lost}; build with the flags that the repro's build had"))
 }
 
-/// Runs the test binary of a repro from `squall exec`, which exits with 0 if no test has the name.
+/// For a repro from `squall exec`, reruns the test binary to see whether the test still runs. The
+/// exit code is not enough: the binary exits with 0 if no test matches the name.
 fn find_lost_test(executor: &mut Executor<'_>, repro: &Repro) -> Option<String> {
     if repro.origin.scenario != EXEC_SCENARIO {
         return None;
@@ -40,7 +41,7 @@ fn find_lost_test(executor: &mut Executor<'_>, repro: &Repro) -> Option<String> 
     let words = slot.as_array()?.iter().filter_map(Value::as_str);
     let mut command: Vec<String> = words.map(String::from).collect();
     let harness = Harness::detect(Path::new(command.first()?))?;
-    // A command without a list of tests, such as a benchmark, reports no passes.
+    // Skip commands that cannot list tests, such as benchmarks, because they report no passes.
     harness.list_command(&command)?;
     command.splice(1..1, harness.verbose_flag().map(String::from));
     *slot = command.into();

@@ -1,4 +1,4 @@
-//! Adds the failure rate of its variants to a repro that a command has saved.
+//! Measures how often the variants of a saved repro fail, and stores that rate in the repro.
 
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
@@ -64,7 +64,7 @@ impl Measurement<'_> {
     }
 }
 
-/// Changes only the measured keys of a file, because opening a repro may have changed its paths.
+/// Updates only `cause` and `variants` in the file, since loading the repro may rewrite its paths.
 pub(crate) fn store_measurement(path: &str, measured: &StoredRepro) -> Result<(), CliError> {
     let mut stored = StoredRepro::parse(&inputs::read_file_with_hint(path)?)
         .map_err(|error| CliError::Usage(error.format_with_file(path)))?;

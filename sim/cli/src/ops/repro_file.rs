@@ -150,7 +150,7 @@ pub(crate) fn build_origin(selected: &SelectedScenario<'_>, seed: u64, sets: &[S
     }
 }
 
-/// A run that still fails although the repro's own run has changed and passes.
+/// A failing run that is used in place of a stale repro, whose own run now passes.
 pub(crate) struct Substitute {
     pub(crate) plan: Plan,
     pub(crate) is_shrunk: bool,

@@ -1,4 +1,4 @@
-//! Carries a fix that was made in a scenario or Compose file over to a repro of that file.
+//! Applies a fix in a scenario or Compose file to a repro that was recorded from that file.
 
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
@@ -10,8 +10,8 @@ use squall_explore::repro::{Origin, StoredRepro};
 use squall_explore::shrink::diff_settings;
 use std::path::Path;
 
-/// Gives a repro the programs' settings that have changed in its file, and adds a note. If the
-/// test has changed too, the stored failure rate would not apply, so the repro only gets a note.
+/// Copies changed program settings from the scenario file into the repro, and adds a note. If the
+/// test itself has changed too, only adds a note, because the stored failure rate would not apply.
 pub(crate) fn apply(
     catalogue: &Catalogue,
     subject: &dyn Subject,
@@ -60,7 +60,7 @@ fn test_of(plan: &Plan) -> Plan {
     plan
 }
 
-/// Makes the changes from `old` to `new` in `target`, and adds the paths of their keys to `keys`.
+/// Applies the diff between `old` and `new` to `target`. Appends the changed key paths to `keys`.
 fn merge(old: &Value, new: &Value, target: &mut Value, path: &str, keys: &mut Vec<String>) {
     let (Value::Object(before), Value::Object(after), Value::Object(table)) =
         (old, new, &mut *target)

@@ -34,7 +34,8 @@ impl Harness {
         Some(markers.into_iter().find(|(_, marker)| contains(marker))?.0)
     }
 
-    /// Returns the command that lists the tests of `command`, unless those cannot run separately.
+    /// Returns the command that lists the tests of `command`, or `None` if they cannot run
+    /// separately.
     pub(crate) fn list_command(self, command: &[String]) -> Option<Vec<String>> {
         let mut words = command.to_vec();
         if self == Harness::Rust {
@@ -63,13 +64,13 @@ impl Harness {
         names.map(String::from).collect()
     }
 
-    /// Returns the flag without which the output does not show passing tests.
+    /// Returns the flag that makes the harness print passing tests, if it needs one.
     pub(crate) fn verbose_flag(self) -> Option<&'static str> {
         (self == Harness::Go).then_some("-test.v")
     }
 
-    /// Returns false if the verbose output of a successful command shows that it did not run
-    /// `test`, or without a name, that it ran no test.
+    /// Returns true if the verbose output of a successful command shows that `test` ran. If `test`
+    /// is `None`, any test counts.
     pub(crate) fn has_passed(self, test: Option<&str>, output: &str) -> bool {
         match self {
             // A parent test passes even if the pattern selects none of its subtests.

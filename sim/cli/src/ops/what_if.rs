@@ -203,7 +203,7 @@ impl Runner for ReplayRunner<'_> {
         let _scope = PrefixCache::bypass();
         let repro = self.executor().record_repro(plan, self.origin.clone());
         let repro = repro.map_err(|error| error.to_string())?;
-        // The plan may be an edited copy of a shrunk one, so leave open whether it is shrunk.
+        // The plan may be an edited copy of a shrunk plan, so do not record whether it is shrunk.
         repro_file::write(&path, &repro.into()).map_err(CliError::into_message)?;
         let command = format!("{} replay {}{}", self.program, shell_quote(&path), self.flags);
         Ok(SavedPlan { path, command })

@@ -32,7 +32,7 @@ pub(crate) fn run_with_time_series(
     value
 }
 
-/// Adds the field `crashes` to an object, if real programs that write were crashed.
+/// Adds the field `crashes` if there are `losses`, that is, a real program that writes crashed.
 pub(crate) fn with_crashes(mut object: Value, losses: Option<CrashLosses>) -> Value {
     if let Some(losses) = losses {
         object["crashes"] = json!(losses);

@@ -31,14 +31,14 @@ const TEXT_COLUMNS: [&str; 4] = ["client", "server", "route", "error"];
 /// The columns that a narrow terminal omits, in this order.
 const OPTIONAL_COLUMNS: [&str; 4] = ["max", "error", "p50", "last ok"];
 
-/// Formats the rows `requests`, `available`, `ended` and `repeated`. With built-in clients, the row
-/// `operations` describes the load, so `requests` omits it.
+/// Formats the rows `requests`, `available`, `ended` and `repeated`. `requests` omits the load from
+/// built-in clients, because the row `operations` already describes it.
 pub(crate) fn format_observations(
     totals: &ObservationTotals,
     has_clients: bool,
     paint: OutputStyle,
 ) -> Vec<String> {
-    // Servers and scripts end many processes successfully, which must not crowd out the others.
+    // Servers and scripts have many successful exits, which must not crowd out the failures.
     let ended = totals.rows.ended_processes.iter().map(|it| {
         let command = truncate_middle(&it.command, MAX_TEXT_WIDTH);
         let text = format!("{}: {command} ({})", it.node, it.status);

@@ -82,7 +82,7 @@ pub(crate) fn format_gaps(gaps: &[Gap], paint: OutputStyle) -> Vec<String> {
     gaps.iter().flat_map(|gap| format_paragraph(gap.heading(), &gap.message(), paint)).collect()
 }
 
-/// Formats the hint about codes, if any of the gaps has one.
+/// Formats the hint about warning codes, if any gap has a code.
 pub(crate) fn format_gap_hint(gaps: &[Gap], paint: OutputStyle) -> Vec<String> {
     if gaps.iter().any(|gap| gap.waiver.is_some()) {
         format_warning_hint(paint)

@@ -1,5 +1,5 @@
-//! Assumptions: conditions outside of which a protocol promises nothing. A false one discards the
-//! run.
+//! Assumptions: conditions that a protocol's guarantees depend on. A run in which an assumption is
+//! false is discarded.
 
 use crate::api::monitor::{Moment, Properties, World};
 use crate::api::node::{Context, Node};
@@ -25,7 +25,7 @@ impl<N: Node> Context<'_, N> {
     /// }
     /// ```
     pub fn assume(&mut self, name: &'static str, condition: bool) {
-        // Unwinding would lose the violation of an earlier `always` in this handler.
+        // Do not discard the run if an `always` has failed in this handler: that would hide it.
         if !condition && !self.has_failed_assertion() {
             discard_run(name);
         }

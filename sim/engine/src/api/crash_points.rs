@@ -25,7 +25,7 @@ pub enum CrashSite {
     Sync,
     /// A packet, or a response to a client.
     Send,
-    /// No step: the node has taken its last one before the calm.
+    /// The node has no further step before the calm.
     End,
 }
 
@@ -49,7 +49,7 @@ pub struct CrashPoint {
     pub states: CrashStates,
 }
 
-/// The states in which a crash can leave a node. Equal digests stand for equal files.
+/// The states in which a crash can leave a node. States with equal digests have identical files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CrashStates {
@@ -59,10 +59,10 @@ pub struct CrashStates {
     pub power_losses: Vec<(u64, Vec<u64>)>,
     /// Whether `power_losses` is only a sample.
     pub is_sampled: bool,
-    /// Whether the node has stored to a file through a shared mapping. Such a store is no step.
+    /// Whether the node has written to a file through a shared mapping. That is not a step.
     #[serde(default)]
     pub has_mapped_stores: bool,
-    /// The number of the node's commands that have ended. A crash does not repeat those.
+    /// The number of the node's commands that have ended. They do not run again after a crash.
     pub ended_commands: u64,
     /// Whether the program is ready, or `None` if it has no readiness condition.
     pub is_ready: Option<bool>,

@@ -110,8 +110,8 @@ pub enum EventKind {
     Operate,
 }
 
-/// The prefix of the note that marks the send of a message which the plan delays. [`Event`] cannot
-/// gain a field, so traces also rely on this note.
+/// The prefix of the note on a send event whose message the plan delays. Traces use this note as
+/// their marker too, because [`Event`] cannot gain a field.
 pub(crate) const DELAY_NOTE: &str = "network delays ";
 
 impl Event {

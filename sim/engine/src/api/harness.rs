@@ -146,7 +146,7 @@ impl<P: Protocol> Harness<P> {
         teardown.drop_node(self.now(), || self.host.crash(self.env.id));
         teardown.finish();
         self.timers.clear();
-        // A handler that panicked has left its effects behind.
+        // Discard any effects that a handler staged before it panicked.
         self.staged.clear();
         self.boot();
     }

@@ -45,7 +45,7 @@ pub enum InspectionAction {
 pub struct InspectionRequest {
     /// The run stops after the step that includes this event.
     pub event: EventId,
-    /// A time before the next event, up to which the clocks then advance.
+    /// If set, the clocks advance to this time after the stop. It must precede the next event.
     pub time: Option<Time>,
     /// The nodes to inspect. By default, a dump has all nodes, and a command runs on the node of
     /// the event.
@@ -55,8 +55,8 @@ pub struct InspectionRequest {
 }
 
 impl InspectionRequest {
-    /// An `event` that stands for the last event at or before `time`, which must be before the end
-    /// of the scenario's duration. No later step is taken.
+    /// A special value for `event`: stop at the last event at or before `time`, and take no later
+    /// step. `time` must be before the end of the scenario's duration.
     pub const LAST_EVENT_BY_TIME: EventId = EventId(u64::MAX);
 
     /// Creates a request for the default nodes.

@@ -49,7 +49,7 @@ pub struct FaultNotice {
     pub seed: u64,
 }
 
-/// Something that happens to a machine. Except for a fault, its program is not running.
+/// Something that happens to a machine. Its program is not running, unless the input is `Fault`.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum MachineInput<M> {
@@ -60,8 +60,8 @@ pub enum MachineInput<M> {
         /// The seed for all random choices about the crash.
         seed: u64,
     },
-    /// The node crashed, and any outcome of its disk is possible. A `Crash` with
-    /// [`Unsynced::Random`] has only the outcomes of revision 0.
+    /// The node crashed, and its disk can end up in any possible state. In contrast, a `Crash` with
+    /// [`Unsynced::Random`] gives only the states that crash faults with `revision = 0` can leave.
     RandomCrash {
         /// The choices that select a power loss, if the fault has them.
         outcome: Option<Vec<u64>>,

@@ -87,8 +87,8 @@ pub trait World<P: Protocol> {
     fn node(&self, node: NodeId) -> Option<&P::Node>;
     /// Returns true if the node is up, whether at rest or busy.
     fn is_up(&self, node: NodeId) -> bool;
-    /// Returns true if the node has booted at least once. Such a node has crashed or stopped if it
-    /// is not up.
+    /// Returns true if the node has booted at least once. If it has booted but is not up, it has
+    /// crashed or stopped.
     fn has_booted(&self, node: NodeId) -> bool {
         self.is_up(node)
     }
@@ -123,7 +123,7 @@ pub(crate) struct Property<P: Protocol> {
     /// Explains why an `eventually` property never held.
     pub(crate) explain: Option<Box<ExplainFn<P>>>,
     pub(crate) is_deadline: bool,
-    /// The kind of node without which the property is not checked.
+    /// If set, the property is checked only if the cluster has nodes of this kind.
     pub(crate) required_kind: Option<&'static str>,
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
-    /// A set of runs that passed fails, because it tested nothing.
+    /// The runs tested nothing, so they fail as a set even though each one passed.
     Vacuous,
     /// Commands print the warning, and a test of a Rust protocol fails.
     Mistake,
@@ -66,7 +66,7 @@ macro_rules! warning_codes {
     };
 }
 
-/// The entry of `checks.deny` that stands for every warning which is not allowed.
+/// In `checks.deny`, this entry denies every warning that `checks.allow` does not list.
 pub(crate) const ALL_WARNINGS: &str = "warnings";
 
 // Append new codes: the order of the released variants is public.
@@ -232,7 +232,7 @@ impl Waiver {
         Waiver::ALL.iter().copied().find(|code| code.name() == name)
     }
 
-    /// Returns true if allowing this code allows warnings with the code `name`.
+    /// Returns true if listing this code in `checks.allow` also allows the code `name`.
     #[doc(hidden)]
     #[must_use]
     pub fn includes(self, name: &str) -> bool {

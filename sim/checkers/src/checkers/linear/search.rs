@@ -346,7 +346,8 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
         }
         let steps = &self.partition.steps;
         if steps[step as usize].returned == NEVER && values.is_never_read(written) {
-            // A pending write of an unread value matters only to an open unknown read.
+            // If no step reads the value of a pending write, only an open step that depends on the
+            // value without returning it can observe the write.
             let is_waiting = |&other: &u32| {
                 values.is_unknown_read(other)
                     && !config.applied_open.contains(steps[other as usize].bit)

@@ -1,21 +1,21 @@
-//! Finds the acknowledged writes that a history can lose without violating convergence.
+//! Finds acknowledged writes that were lost or never read back, which convergence alone allows.
 
 use crate::checkers::erased_history::{ErasedHistory, ModelHistory};
 use crate::hashing::FixedMap;
 use crate::history::History;
 use crate::model::{Access, Model};
 
-/// The acknowledged writes that no read confirms after the writes have stopped, as history indices.
+/// The history indices of acknowledged writes that no read confirms once all writes have stopped.
 #[derive(Debug, Default)]
 pub struct UnconfirmedWrites {
-    /// The last write of each partition that was not read afterwards, in history order.
+    /// For each partition, its last write if no read followed it. In history order.
     pub unread: Vec<usize>,
-    /// A write, and a later read that returned a value which that write should have replaced.
+    /// A write and a later read, where the read returned a value from before the write.
     pub lost: Option<(usize, usize)>,
 }
 
-/// Compares the last acknowledged write of each partition with the reads that were invoked after
-/// it, and at or after the position `settled`.
+/// Compares the last acknowledged write of each partition with the reads invoked after that write.
+/// Reads invoked before the position `settled` are ignored.
 #[must_use]
 pub fn find_unconfirmed_writes<M: Model>(
     history: &History<M::Operation, M::Answer>,

@@ -87,7 +87,7 @@ impl Store {
         (!self.outputs.is_empty()).then(|| path.to_string_lossy().into_owned())
     }
 
-    /// Copies the outputs of the latest run that has kept its files to the host.
+    /// Copies the outputs to their host paths, from the latest run that kept the node's files.
     pub(super) fn deliver_outputs(&self, console: &mut Console<'_>) -> Result<(), CliError> {
         let Some(kept) = self.keep_directory() else { return Ok(()) };
         for (source, target) in &self.outputs {
@@ -104,7 +104,7 @@ impl Store {
     }
 
     pub(super) fn repro_path(&self, name: &str, seed: u64) -> Result<String, CliError> {
-        // A concurrent command removes the directory if it is empty.
+        // Recreate the directory: a concurrent `squall exec` removes it if it is empty.
         fs::create_dir_all(&self.directory).map_err(write_error(&self.directory))?;
         Ok(format!("{}/{}-{seed}.json", self.directory.display(), file_stem(name)))
     }

@@ -193,8 +193,8 @@ fn list_failures<'a>(whole: &Unit<'a>, tests: &[Unit<'a>]) -> Vec<(Failure, u64)
     all
 }
 
-/// Prints the run of the whole binary, and one of each further failing test. As with `go test
-/// -count`, a test can then have several results.
+/// Prints the output of the whole binary's run, then one failing run for each other failing test. A
+/// test can therefore have several results, as with `go test -count`.
 fn print_json_outputs(
     whole: &Trial,
     failures: &[(Failure, u64)],
@@ -235,7 +235,8 @@ fn report_failure(
     store: &Store,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    // A rate is of at most `RATE_RUNS_MAX` runs. Scaling the counts down only lowers its bound.
+    // A rate covers at most `RATE_RUNS_MAX` runs, so scale both counts down. That is safe, because
+    // it can only reduce the rate's lower bound.
     let (count, scale) = (seeds.len() as u64, runs.div_ceil(RATE_RUNS_MAX));
     let rate =
         FailureRate::new(Family::Reseeded, (count / scale) as u32, runs.div_ceil(scale) as u32);

@@ -23,8 +23,8 @@ use std::time::Duration;
 pub(super) struct Unit<'a> {
     pub(super) name: String,
     scenario: (Planner<'a>, Origin),
-    /// The lowest seed without a verdict. Such runs are slow, so no higher seed is tried, and those
-    /// that other jobs have already begun do not count.
+    /// The lowest seed whose run had no verdict. Such runs are slow, so higher seeds are skipped.
+    /// If another job has already started a higher seed, its result is ignored.
     last_seed: AtomicU64,
     first_seed: AtomicU64,
     runs: AtomicU64,
@@ -47,7 +47,7 @@ pub(super) struct Trial {
     origin: Origin,
     pub(super) outcome: Outcome,
     pub(super) output: Vec<Chunk>,
-    /// The command's own exit code, or else squall's for the run's verdict.
+    /// The command's own exit code if it is not 0, and otherwise squall's code for the verdict.
     pub(super) exit_code: u8,
 }
 
@@ -207,7 +207,8 @@ impl<'a> Runner<'a> {
         error.into_inner().map_or(Ok(()), Err)
     }
 
-    /// Returns the repro of a failed run, and false if a run in a new tracer has differed from it.
+    /// Returns the repro of a failed run, and a flag that is false if a rerun in a new tracer gave
+    /// a different result.
     pub(super) fn record_repro(&mut self, trial: &Trial) -> (Repro, bool) {
         let (plan, origin) = (&trial.plan, &trial.origin);
         if trial.has_verdict() {

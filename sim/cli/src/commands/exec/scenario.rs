@@ -12,7 +12,7 @@ use squall_explore::repro::Origin;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// The variables that differ between two commands of a shell, or name a directory to write to.
+/// Variables that a run does not get: they vary between shell commands, or name a host directory.
 const DROPPED_VARIABLES: [&str; 6] = ["_", "OLDPWD", "SHLVL", "TMPDIR", "GOTMPDIR", "GOCOVERDIR"];
 /// The variables that `go test` and cargo set. A replay from a shell needs their values.
 const STORED_VARIABLES: [&str; 4] = ["PATH", "LD_LIBRARY_PATH", "CARGO", "OUT_DIR"];
@@ -27,7 +27,7 @@ pub(super) struct Template<'a> {
     sets: Vec<String>,
 }
 
-/// Keeps a scenario from reading a part of `text` as a placeholder.
+/// Escapes braces, so that no part of `text` is expanded as a scenario placeholder.
 fn escape(text: &str) -> String {
     text.replace('{', "{brace}")
 }
@@ -69,7 +69,7 @@ impl<'a> Template<'a> {
         Ok(Template { subject, text: lines.join("\n"), sets: options.sets.clone() })
     }
 
-    /// Returns the planner for a command, and the origin of its repros without a seed.
+    /// Returns the planner for a command, and the `Origin` for its repros with `seed` left empty.
     pub(super) fn instantiate(
         &self,
         name: &str,
@@ -114,7 +114,8 @@ fn format_environment(
         };
     }
     names.retain(|name| !stored.contains_key(name) && !DROPPED_VARIABLES.contains(&&**name));
-    // The lengths of unused values move a program's stack and heap, and so its garbage collections.
+    // Store the length of each value as padding. The size of the environment shifts a program's
+    // stack and heap, which changes when it collects garbage.
     let with_padding =
         |name: &String| Some(format!("{name}={}", "x".repeat((console.environment)(name)?.len())));
     let inherited: Vec<String> = names.iter().filter_map(with_padding).collect();

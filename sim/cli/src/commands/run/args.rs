@@ -81,12 +81,12 @@ pub(crate) struct RunArgs {
 }
 
 impl RunArgs {
-    /// Returns the assignments of `--set`, and the one that `--deny-warnings` stands for.
+    /// Returns the `--set` assignments, plus the equivalent of `--deny-warnings` if it is given.
     pub(super) fn settings(&self) -> Vec<String> {
         crate::options::with_denied_warnings(&self.sets, self.deny_warnings)
     }
 
-    /// Applies `--deny-warnings` to the plans of a repro, which takes no settings.
+    /// Applies `--deny-warnings` directly to a repro's plan and origin, as repros take no `--set`.
     pub(super) fn apply_to_repro(&self, repro: &mut Repro) {
         if self.deny_warnings {
             repro.plan.checks.set_deny(vec![Denial::Warnings]);

@@ -1,4 +1,4 @@
-//! Chooses the hang that parallel runs report: the one that a single job would have reached first.
+//! Chooses which hang to report when runs are parallel: the first that a serial run would reach.
 
 use squall_explore::watchdog::HangReport;
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ impl Hangs {
     }
 
     pub(super) fn record(&mut self, thread: usize, report: HangReport) {
-        // The task may have ended just after its watchdog fired.
+        // The thread has no task if the task ended just after its watchdog fired.
         let number = self.running.get(&thread).copied().unwrap_or(u64::MAX);
         if self.first_task().is_none_or(|first| number < first) {
             self.first = Some((number, report));

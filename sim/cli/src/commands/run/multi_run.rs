@@ -243,7 +243,7 @@ fn run_in_parallel(
 
 /// Prints the lines that are ready. If the next run has hung, reports that and ends the process.
 fn print_results(printer: &mut ResultPrinter, host: &RunHost<'_>, console: &mut Console<'_>) {
-    // The hang is read first, so that the lines of all earlier runs have been sent.
+    // Check for a hang before printing: by then, all earlier runs have sent their lines.
     let hang = lock(&host.hangs).settled_report();
     printer.print_pending(console);
     if let Some(report) = hang {
@@ -312,7 +312,7 @@ struct RunHost<'a> {
     err_is_terminal: bool,
     /// The latest progress of any run, for the thread that owns the console.
     run_status: Mutex<Option<String>>,
-    /// Shared with the watchdogs, which leave it to the printing thread to end the process.
+    /// The watchdogs record hangs here. The printing thread then ends the process.
     hangs: Arc<Mutex<Hangs>>,
     /// Present with `--check-determinism`.
     checks: Option<SeedChecks>,
@@ -323,7 +323,7 @@ impl SweepEnvironment for RunHost<'_> {
         (self.clock)()
     }
 
-    /// `run` lists all failures of a seed, and counts that seed once.
+    /// `squall run` lists all failures of a seed and counts the seed once, so it needs no reruns.
     fn reruns_later_failures(&self) -> bool {
         false
     }
@@ -371,7 +371,7 @@ impl SweepEnvironment for RunHost<'_> {
     }
 
     fn ended(&self, task: Task, run: &FinishedRun) {
-        // A handler may return after its timeout. The output still ends before that run.
+        // A handler may return after its timeout. Still print nothing from the hung run onwards.
         if lock(&self.hangs).first_task().is_some_and(|first| first <= task.number) {
             return;
         }

@@ -8,8 +8,8 @@ use squall_engine::plan::Plan;
 use squall_engine::subject::{OutputPaths, Subject};
 use std::fs::File;
 
-/// Returns the absolute paths that the options name, or else those that the scenario has
-/// `configured`. Creates the syscall log, so that a bad path is reported before the run.
+/// Returns the absolute output paths. `--keep` and `--strace` override the scenario's `configured`
+/// paths. Creates the syscall log, so that a bad path is reported before the run.
 pub(super) fn prepare_output_paths(
     options: &RunArgs,
     mut configured: OutputPaths,

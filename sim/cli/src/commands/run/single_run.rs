@@ -93,8 +93,8 @@ pub(super) fn run_repro(
         is_shrunk,
         has_denied_gap: false,
     };
-    // A stored `config.keep` or `config.strace` names the files of the original run, or of whoever
-    // sent the repro, so it is ignored.
+    // Ignore the repro's `config.keep` and `config.strace`. They name files of the original run,
+    // which may have been on someone else's machine.
     let mut plan = repro.plan.clone();
     OutputPaths::take_from_plan(subject, &mut plan);
     run_plan(&case, plan, options, console, watchdog)
@@ -273,12 +273,12 @@ fn check_stale_repro<'a>(
     StaleRepro::detect(executor, repro, run, &mut begin)
 }
 
-/// Returns the settings in which a shrunk plan differs from its scenario, if that still exists.
+/// Returns the settings that differ between a shrunk plan and its scenario, if the scenario exists.
 fn changed_settings(case: &RunCase<'_>, plan: &Plan) -> Vec<SettingChange> {
     let planner = repro_file::planner_from_origin(case.subject, &case.origin);
     let original = planner.and_then(|planner| planner.plan(case.origin.seed.parse().ok()?).ok());
     let mut changes = original.map(|original| diff_settings(&original, plan)).unwrap_or_default();
-    // The host's facts are no settings, and `note_host_differences` reports them.
+    // `config.host` describes the host and is not a setting. `note_host_differences` reports it.
     changes.retain(|change| !change.key.starts_with("config.host"));
     changes
 }

@@ -113,13 +113,13 @@ impl<'a> StaleRepro<'a> {
         }
     }
 
-    /// Returns a warning for each part of the repro that no longer occurs even with more time.
+    /// Returns a warning for each part of the plan that no longer occurs, even with more time.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         let messages = self.reruns.unexercised.iter();
         messages.map(|message| format!("no longer tests what it recorded: {message}"))
     }
 
-    /// Adds the reruns and the exit code of the deciding one to the JSON object of the repro's run.
+    /// Adds the reruns and the deciding rerun's exit code to `object`, the repro run's JSON.
     pub(super) fn add_to_json(&self, object: &mut Value) {
         let rerun_command = object["again"].as_str().unwrap_or_default().to_string();
         let to_json = |run: &Option<FinishedRun>| match run {

@@ -174,7 +174,7 @@ added to the step summary.
 `squall help guide exit-codes` lists the exit codes and the fields of --json.";
 
 impl SweepArgs {
-    /// Returns the assignments of `--set`, and the one that `--deny-warnings` stands for.
+    /// Returns the `--set` assignments, plus the equivalent of `--deny-warnings` if it is given.
     pub(super) fn settings(&self) -> Vec<String> {
         crate::options::with_denied_warnings(&self.sets, self.deny_warnings)
     }

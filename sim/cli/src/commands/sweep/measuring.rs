@@ -11,9 +11,9 @@ use squall_explore::RunVerdict;
 use squall_explore::sweep::{Finding, Summary, SweepEnvironment, SweepStatus};
 use std::time::Duration;
 
-/// The cap on the number of sweep runs from which a failure's measuring budget is computed.
+/// A failure's measuring budget grows with its share of the sweep's runs, up to this many runs.
 const EARLIER_RUNS_MAX: u64 = 2_000;
-/// An estimate of the runs that shrinking one failure takes, since a sweep does not count them.
+/// The estimated number of runs needed to shrink one failure. A sweep does not count these runs.
 const SHRINKING_RUNS: u64 = 50;
 
 /// Returns the deadline for shrinking that starts now, or `None` if shrinking is off.
@@ -40,7 +40,7 @@ pub(super) fn measure_failures(
     for failure in failures.iter().filter(|it| it.judgement == RunVerdict::Violated && !it.known) {
         let path = host.dir.file_path(&format!("{}{}", failure.stem, repro_file::EXTENSION));
         let path = path.to_string_lossy();
-        // A merge may lack the protocol of a shard.
+        // In `squall merge`, this binary may lack a shard's protocol. Skip such repros.
         let Ok((subject, repro)) = repro_file::read(catalogue, &path) else { continue };
         let measurement = Measurement {
             earlier_runs: (summary.runs / failures.len() as u64).min(EARLIER_RUNS_MAX)

@@ -87,7 +87,7 @@ pub(crate) fn sweep(
     let host = SweepHost::new(&dir, &settings, console);
     let search =
         Search::new(search_options, options, &settings, (&variants, shard), &host, console)?;
-    // The estimate of an exhaustive search does not count against `--for`.
+    // Restart the deadline, so that estimating an exhaustive search does not use up `--for`.
     let host = SweepHost::new(&dir, &settings, console);
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
     search.print_estimate(options.json, console)?;

@@ -191,7 +191,7 @@ fn is_known_by_signature(group: &Finding) -> bool {
     group.known && group.cause.is_none() && group.fingerprint().is_none()
 }
 
-/// Returns a warning for each violation that the baseline may hide although it is a new bug.
+/// Returns a warning for each violation that matches the baseline but may still be a new bug.
 pub(super) fn baseline_warnings(summary: &Summary) -> Vec<String> {
     let is_unsure = |group: &&Finding| {
         matches!(group.judgement, RunVerdict::Violated | RunVerdict::Otherwise)
@@ -391,7 +391,7 @@ fn format_next_commands(
     blank.into_iter().chain(lines).collect()
 }
 
-/// Returns true if plain seeds found nothing at all.
+/// Returns true if the sweep used the uniform strategy and passed without any finding.
 fn is_plain_pass(summary: &Summary) -> bool {
     summary.swept.strategy == StrategyKind::Uniform.name()
         && summary.groups.is_empty()

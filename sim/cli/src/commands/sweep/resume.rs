@@ -11,8 +11,8 @@ use squall_explore::sweep::{
     EARLIER_SUFFIX, Finding, RecoveredSweep, StoredSweep, Sweep, SweepEnvironment,
 };
 
-/// Adds the unreported findings of killed sweeps of the same scenarios to `sweep`. They count as no
-/// runs, because this sweep runs its own seeds from the start.
+/// Adds to `sweep` the findings that killed sweeps of the same scenarios left unreported. They do
+/// not increase the run count, because this sweep runs its own seeds from the start.
 pub(super) fn resume_killed_sweep(
     catalogue: &Catalogue,
     leftovers: &RecoveredSweep,

@@ -23,7 +23,7 @@ pub(super) enum Probe {
 
 #[derive(Debug, Default)]
 pub(super) struct HealthCheck {
-    /// The command, unless the service leaves that to its image.
+    /// The health check's command, or `None` if the service uses its image's command.
     pub(super) test: Option<Vec<String>>,
     pub(super) is_disabled: bool,
     /// How long one probe may take.
@@ -52,7 +52,7 @@ pub(super) fn read(mut fields: Fields, remarks: &mut Remarks) -> Result<HealthCh
     let attempt = time("interval", DEFAULT_PERIOD)?.saturating_add(timeout);
     let limit =
         time("start_period", Duration::ZERO)?.saturating_add(attempt.saturating_mul(retries));
-    // squall probes more often than any `start_interval`.
+    // Ignore `start_interval`, because squall probes more often anyway.
     fields.discard(&["start_interval"]);
     fields.finish(remarks);
     // A program that is late violates `runs`, so the limit is never below squall's default.
@@ -79,7 +79,7 @@ fn read_test(test: &Node) -> Result<Vec<String>, CliError> {
     Ok(vec![SHELL.to_string(), "-c".to_string(), script])
 }
 
-/// Returns the script of a command that only runs a shell.
+/// Returns `SCRIPT` if the command has the form `SHELL -c SCRIPT`.
 pub(super) fn script_of(words: &[String]) -> Option<&str> {
     match words {
         [shell, option, script] if shell == SHELL && option == "-c" => Some(script),

@@ -9,14 +9,14 @@ use super::yaml::{Node, Value};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The beginnings of texts that squall replaces in commands, environment values and files.
+/// The prefixes, after `{`, of squall's placeholders in commands, environment values and files.
 const PLACEHOLDERS: [&str; 7] = ["brace}", "ip}", "ip.", "name}", "index}", "peers}", "needs."];
 /// How long to wait for a service without a health check to either open a port or exit.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 /// How long a job may take if other services wait for it.
 const JOB_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The settings of a kind that depend on whether it runs an image or a local program.
+/// The settings of a node kind that differ between running an image and running a local program.
 #[derive(Debug, Default)]
 pub(super) struct Launch {
     pub(super) image: Option<String>,

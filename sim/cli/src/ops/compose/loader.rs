@@ -20,7 +20,7 @@ const OVERRIDE_FILES: [&str; 4] = [
 const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
 /// The top-level keys whose entries `include` imports.
 const RESOURCES: [&str; 5] = ["services", "networks", "volumes", "configs", "secrets"];
-/// Limits on a chain of `include` or `extends`, and on all files that are read.
+/// The maximum nesting depth of `include` and `extends`, and the maximum number of files read.
 const MAX_CHAIN: usize = 32;
 const MAX_FILES: usize = 2_000;
 
@@ -63,7 +63,7 @@ pub(super) fn load<'a>(
     Ok((Project { name, dir, variables, remarks: loader.remarks }, tree))
 }
 
-/// All paths that its methods take are relative to the project directory.
+/// Loads a project's files. Its methods take paths relative to the project directory.
 struct Loader<'a> {
     dir: &'a Path,
     absolute_dir: &'a Path,
@@ -130,7 +130,7 @@ impl<'a> Loader<'a> {
         }
     }
 
-    /// Adds a link to the chain of `include` and `extends`. The caller removes it.
+    /// Pushes `link` onto `chain`, rejecting cycles and deep nesting. The caller must pop it.
     fn enter(&mut self, link: String, key: &str, at: &Location) -> Result<(), CliError> {
         if let Some(first) = self.chain.iter().position(|other| *other == link) {
             let cycle = self.chain[first..].join(" -> ");

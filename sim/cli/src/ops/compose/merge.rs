@@ -132,7 +132,7 @@ fn normalize_environment(node: &mut Node) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Merges `other` into `base`. `key` is the key under which both are.
+/// Merges `other` into `base`. Both are values of the mapping key `key`.
 pub(super) fn merge(base: &mut Node, other: Node, key: &str) {
     if other.replaces {
         *base = other;

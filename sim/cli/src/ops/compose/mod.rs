@@ -51,7 +51,7 @@ const COMMENTS: [(&str, &str); 6] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Runtime {
     Images,
-    /// Images, of which one has Antithesis test templates.
+    /// Images, at least one of which has Antithesis test templates.
     Harness,
     LocalPrograms,
 }
@@ -136,7 +136,7 @@ pub(crate) fn translate(
     Ok(Translation { text, origins, kinds, remarks: project.remarks })
 }
 
-/// Returns the scenario without programs. It has the default faults unless `x-squall` has others.
+/// Returns the base scenario, without programs. It has default faults unless `x-squall` sets some.
 fn default_scenario(
     file: &Path,
     runtime: Runtime,
@@ -155,7 +155,7 @@ fn default_scenario(
     }
     let mut scenario = Node::new(&start, Value::Map(Vec::new()));
     parts.into_iter().for_each(|part| overlay(&mut scenario, part));
-    // Runs with declared operations draw their number of clients.
+    // With declared operations, each run draws its number of clients, so remove the default.
     if let Some(config) = overrides.and_then(|it| it.get("config"))
         && config.get("operations").or(config.get("operations_from")).is_some()
         && let Some(cluster) = scenario.get_mut("cluster")
@@ -170,7 +170,7 @@ fn default_scenario(
 }
 
 /// Returns true if `x-squall` replaces the default faults. If any table in its `chaos` lacks
-/// `every`, it only adjusts the defaults.
+/// `every`, `x-squall` only adjusts the defaults.
 fn has_own_faults(overrides: &Node) -> bool {
     let Some(chaos) = overrides.get("chaos") else { return overrides.get("faults").is_some() };
     let is_partial = |it: &Node| matches!(it.value, Value::Map(_)) && it.get("every").is_none();
@@ -185,8 +185,8 @@ fn apply_overrides(base: &mut Node, section: Node) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Merges mappings key by key. Any other value replaces the old one, and so does `ready`, whose
-/// conditions exclude each other.
+/// Merges mappings key by key, and replaces all other values. `ready` is replaced as a whole too,
+/// because its conditions are mutually exclusive.
 fn overlay(base: &mut Node, other: Node) {
     let Value::Map(entries) = other.value else { return };
     base.extend(entries, &|key, old, new| match (&old.value, &new.value) {

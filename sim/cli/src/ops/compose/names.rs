@@ -1,4 +1,4 @@
-//! Chooses the kind of each service, and the aliases under which its nodes keep their host names.
+//! Chooses each service's node kind, and the aliases that preserve its Compose host names.
 
 use super::service::Service;
 
@@ -16,8 +16,8 @@ struct Entry {
 }
 
 impl Names {
-    /// A kind has the name of its service, unless that is invalid, or a node of the kind could have
-    /// the name of another host.
+    /// Names each node kind after its service. The name is altered if it is invalid or reserved, or
+    /// if a node's name could collide with another host name.
     pub(super) fn assign(services: &[Service], project: &str) -> Names {
         let mut entries = Vec::<Entry>::new();
         for service in services {

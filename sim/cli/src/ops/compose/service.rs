@@ -123,7 +123,7 @@ pub(super) fn read(
     if service.image.is_none() && service.build.is_none() {
         return Err(service.at.error(format!("`{name}` has neither `image` nor `build`")));
     }
-    // Every node has an init process, and runs on this platform.
+    // Drop `init` and `platform` if they ask for what every node has: an init, and the host's CPU.
     fields.entries.retain(|(key, node)| match (key.as_str(), node.text()) {
         ("init", Ok("true")) => false,
         ("platform", Ok("linux/amd64")) => !cfg!(target_arch = "x86_64"),
@@ -136,8 +136,8 @@ pub(super) fn read(
     Ok(Some(service))
 }
 
-/// Compose refuses unknown keys. A key that resembles none of ours may be from a later version, and
-/// only gets a warning.
+/// Rejects keys that resemble a known key. Compose refuses all unknown keys, but here the others
+/// only get a warning, because they may come from a later version of Compose.
 fn reject_misspelled_keys(fields: &Fields) -> Result<(), CliError> {
     for (key, node) in &fields.entries {
         if let Some(known) = closest_match(key, TRANSLATED_KEYS.split(' '))
@@ -228,7 +228,7 @@ fn read_environment(
     Ok(environment)
 }
 
-/// Returns the TCP ports inside the container, and only the first of a range.
+/// Returns the container-side TCP ports. For a range, returns only its first port.
 fn read_ports(entries: Vec<Node>) -> Result<Vec<u16>, CliError> {
     let mut ports = Vec::new();
     for mut node in entries {

@@ -37,12 +37,12 @@ impl fmt::Display for Location {
     }
 }
 
-/// Counts the bytes that references copy, which can grow exponentially with the size of a file.
+/// Counts the bytes copied to expand references. The total can be exponential in the file's size.
 #[derive(Default)]
 pub(super) struct Expansion(Cell<usize>);
 
 impl Expansion {
-    /// Counts a copy that is made at `at`. `references` names its cause, in the plural.
+    /// Adds a copy made at `at`. `references` is a plural noun for its cause, used in the error.
     pub(super) fn add(
         &self,
         bytes: usize,

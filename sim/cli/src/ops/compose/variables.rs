@@ -15,7 +15,7 @@ const MAX_NESTING: usize = 32;
 pub(super) struct Variables<'a> {
     shell: &'a dyn Fn(&str) -> Option<String>,
     from_files: BTreeMap<String, String>,
-    /// The count for the whole project, which clones share.
+    /// The bytes that expansion has copied in the whole project. Clones share this counter.
     expansion: Rc<Expansion>,
 }
 
@@ -38,7 +38,7 @@ impl<'a> Variables<'a> {
         Ok(())
     }
 
-    /// Returns these variables, and those of `others` that are not set.
+    /// Returns a copy of these variables, in which `others` supplies values for unset names.
     pub(super) fn with_fallbacks(&self, others: &BTreeMap<String, String>) -> Variables<'a> {
         let mut from_files = others.clone();
         from_files.extend(self.from_files.clone());

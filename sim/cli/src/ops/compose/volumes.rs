@@ -22,7 +22,7 @@ pub(super) struct Mount {
     pub(super) is_read_only: bool,
     /// Whether several nodes mount the same source.
     pub(super) is_shared: bool,
-    /// The name in the directory of a node that runs a local program.
+    /// The mount's file name in the node's directory, if the node runs a local program.
     pub(super) name: String,
 }
 
@@ -116,8 +116,8 @@ pub(super) fn normalize(node: &mut Node, base: PathBase<'_>) -> Result<(), CliEr
     Ok(())
 }
 
-/// Reads the mounts of a service. The result has the longest targets first, since those hide the
-/// others. `root` has the definitions of configs and secrets.
+/// Reads the mounts of a service, longest target first, because a nested mount hides part of its
+/// parent. `root` has the definitions of configs and secrets.
 pub(super) fn read(
     fields: &mut Fields,
     root: &Node,
@@ -186,7 +186,7 @@ fn read_volume(node: Node, path: &str, project: &mut Project<'_>) -> Result<Moun
         }
         ("bind", Some(path)) => {
             remarks.note(&at, format!("{path} does not exist, so {target} starts empty"));
-            // The name of a volume has no slash, and no name in Compose has a colon.
+            // Volume names allow no slash. Colons cannot clash, since Compose names have none.
             Source::Volume(Some(format!("bind:{}", path.replace('/', ":"))))
         }
         ("volume", name) => Source::Volume(name),

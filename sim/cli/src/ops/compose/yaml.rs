@@ -93,7 +93,7 @@ impl Node {
         }
     }
 
-    /// Removes an entry of a mapping. One without a value counts as absent.
+    /// Removes and returns an entry of a mapping. Returns `None` if the entry's value is null.
     pub(super) fn remove(&mut self, key: &str) -> Option<Node> {
         if let Value::Map(entries) = &mut self.value { take_entry(entries, key) } else { None }
     }
@@ -150,7 +150,7 @@ impl Node {
         Ok(Fields { path: path.to_string(), entries })
     }
 
-    /// Moves this value and all values in it to `at`.
+    /// Sets the source location of this value and its nested values to `at`.
     pub(super) fn relocate(&mut self, at: &Location) {
         self.at = at.clone();
         self.entries_mut().iter_mut().for_each(|(_, node)| node.relocate(at));
@@ -232,7 +232,7 @@ impl Fields {
     }
 }
 
-/// Returns the documents of a file that are not empty.
+/// Parses a YAML file, and returns its non-empty documents.
 pub(super) fn parse(text: &str, start: &Location) -> Result<Vec<Node>, CliError> {
     let has_false_space = |line: &str| {
         let is_comment = line.trim_start().starts_with('#');

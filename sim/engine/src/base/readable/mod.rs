@@ -72,7 +72,8 @@ pub(crate) fn intercept(value: Value, f: &mut fmt::Formatter<'_>) -> Option<fmt:
     None
 }
 
-/// Returns true if a formatter writes for people. The kernel then also asks for its plain text.
+/// Returns true if the value being formatted is for display to people. A true result is counted, so
+/// that the kernel knows to format the plain text as well.
 #[must_use]
 pub fn is_for_people() -> bool {
     let is_readable = MODE.get() == Mode::Readable;

@@ -3,11 +3,11 @@
 use super::is_code;
 use squall_explore::code_coverage::Block;
 
-/// The patterns of a language, without white space and separated by spaces.
+/// A language's patterns, as space-separated lists. They match source text with its blanks removed.
 struct Patterns {
-    /// What the condition of a branch contains if the branch handles an error.
+    /// A branch handles an error if its condition contains one of these.
     conditions: &'static str,
-    /// What the first line of a branch contains if the branch raises an error.
+    /// A branch raises an error if its first line contains one of these.
     statements: &'static str,
 }
 
@@ -52,7 +52,7 @@ pub(super) fn find<'a>(name: &str, source: &'a str, blocks: &'a [Block]) -> Vec<
     paths
 }
 
-/// If `block` begins an error path, returns the line index and the offset where its condition ends.
+/// If `block` begins an error path, returns its condition's line index and end offset in that line.
 fn locate_condition(lines: &[&str], block: &Block, patterns: &Patterns) -> Option<(usize, usize)> {
     let first = (block.start[0] as usize).checked_sub(1)?;
     let column = (block.start[1] as usize).checked_sub(1)?;
@@ -79,7 +79,7 @@ fn locate_condition(lines: &[&str], block: &Block, patterns: &Patterns) -> Optio
     (is_branch && !before.ends_with("||") && is_error).then_some((index, condition.len()))
 }
 
-/// Returns the first statement of a line, or nothing if that has a condition of its own.
+/// Returns the first statement of a line, or `""` if the line has an `if` or match arm of its own.
 fn without_branch(line: &str) -> &str {
     let line = code(line).trim_start_matches(['{', ' ', '\t']);
     let has_branch = line.starts_with("if ") || line.starts_with("if(") || line.contains("=>");

@@ -3,7 +3,7 @@
 use super::is_code;
 use squall_explore::code_coverage::Block;
 
-/// Limits the memory that a damaged line number can claim.
+/// Caps the line table, so that a corrupt line number cannot cause a huge allocation.
 const LINES_MAX: usize = 1 << 22;
 
 pub(super) fn append_go_profile(text: &mut String, name: &str, blocks: &[Block]) {
@@ -15,7 +15,7 @@ pub(super) fn append_go_profile(text: &mut String, name: &str, blocks: &[Block])
     }
 }
 
-/// Appends the record of a file. Returns the numbers of its reached lines and of all its lines.
+/// Appends the lcov record of a file. Returns how many lines were reached, and how many it has.
 pub(super) fn append_lcov(text: &mut String, path: &str, blocks: &[Block]) -> (u64, u64) {
     let (mut reached, mut total) = (0, 0);
     text.push_str(&format!("SF:{path}\n"));
@@ -30,8 +30,8 @@ pub(super) fn append_lcov(text: &mut String, path: &str, blocks: &[Block]) -> (u
     (reached, total)
 }
 
-/// As in `llvm-cov`, a line has the highest count among the blocks that start in it and the
-/// innermost block that continues into it.
+/// Returns each line's count. As in `llvm-cov`, that is the maximum over the blocks that start on
+/// the line and the innermost block that continues onto it.
 fn count_lines(blocks: &[Block]) -> Vec<Option<u64>> {
     let last = blocks.iter().map(|block| block.end[0] as usize).max().unwrap_or(0);
     let mut lines = vec![None; last.min(LINES_MAX) + 1];

@@ -28,7 +28,7 @@ pub(super) struct CoverageSummary {
     error_paths: u64,
     /// The unreached error paths, most relevant first.
     unreached: Vec<String>,
-    /// The error paths whose count may come from calls that had not returned.
+    /// The error paths that may not have run: their count may come from calls that never returned.
     uncertain: Vec<String>,
     /// The functions that no run entered, largest first.
     unentered: Vec<String>,
@@ -44,7 +44,7 @@ fn file_error(path: &Path, reason: &str) -> CliError {
     CliError::Usage(format!("{}: {reason}", path.display()))
 }
 
-/// Removes the files of an earlier sweep, which this one may not replace.
+/// Removes an earlier sweep's coverage files, since this sweep might not overwrite them.
 pub(super) fn remove_files(dir: &OutputDir) -> Result<(), CliError> {
     for name in [BLOCKS_FILE, GO_FILE, LCOV_FILE, ERROR_PATHS_FILE] {
         let path = dir.file_path(name);
@@ -78,7 +78,8 @@ pub(super) fn read_shards(shards: &[ShardResult<'_>]) -> Result<CodeCoverage, Cl
     Ok(sum)
 }
 
-/// Writes the files, and records a write error in `dir`. Returns `None` if no program has counters.
+/// Writes the coverage files. `dir` records any write error. Returns `None` if no program has
+/// coverage counters.
 pub(super) fn write_files(coverage: &CodeCoverage, dir: &OutputDir) -> Option<CoverageSummary> {
     if coverage.files.is_empty() && coverage.problems.is_empty() {
         return None;
@@ -166,7 +167,7 @@ impl Sources {
         Sources { working_dir, module }
     }
 
-    /// Returns a file's path, which is relative if it is in the working directory, and its text.
+    /// Returns a source file's path and text. Paths inside the working directory are made relative.
     fn read(&self, name: &str, file: &SourceFile) -> Option<(String, String)> {
         let mut paths = vec![PathBuf::from(name), PathBuf::from(&file.path)];
         if let Some((module, dir)) = &self.module
