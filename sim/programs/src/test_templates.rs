@@ -20,7 +20,7 @@ const DEFAULT_DIRECTORY: &str = "/opt/antithesis/test/v1";
 pub(crate) const HARNESS_DIRECTORIES: [&str; 2] = ["/symbols", "/opt/antithesis/catalog"];
 /// The prefix of files and directories that are neither commands nor templates.
 const HELPER_PREFIX: &str = "helper_";
-/// How many levels of a directory without templates are searched for commands.
+/// How deep to search for misplaced commands when the directory contains no valid template.
 const MISPLACED_DEPTH: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,10 +59,10 @@ impl Role {
 #[serde(deny_unknown_fields)]
 pub(crate) struct TestCommand {
     pub(crate) kind: String,
-    /// The path on the node. Its last directory is the template.
+    /// The command's path on the node. The name of its parent directory is the template's name.
     pub(crate) path: String,
-    /// When a command that runs under faults may start. Shrinking narrows this period, or removes
-    /// it so that the command never starts.
+    /// The period in which the command may start, if it runs under faults. Shrinking narrows this
+    /// period, or removes it so that the command never starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) starts: Option<SpanRange>,
 }
@@ -170,7 +170,7 @@ fn reject_misplaced(files: &NodeFiles<'_>, path: &Path, top: &Path, depth: u32) 
     files.list(path)?.iter().try_for_each(|entry| reject_misplaced(files, entry, top, depth))
 }
 
-/// The files with which a node boots, as far as they come from the host.
+/// The part of a node's initial files that comes from the host: its image, copies and bind mounts.
 struct NodeFiles<'a> {
     image: Option<&'a Image>,
     working_dir: PathBuf,
@@ -192,7 +192,7 @@ impl<'a> NodeFiles<'a> {
         NodeFiles { image, copies: copies.collect(), working_dir }
     }
 
-    /// Returns the file of the host that is at `path` on the node.
+    /// Maps `path` on the node to the corresponding path on the host.
     fn locate(&self, path: &Path) -> Option<PathBuf> {
         let copies =
             self.copies.iter().filter_map(|(to, from)| Some((path.strip_prefix(to).ok()?, from)));
@@ -204,7 +204,7 @@ impl<'a> NodeFiles<'a> {
         }
     }
 
-    /// Returns the sorted paths in a directory, except those of helpers. A file has none.
+    /// Returns a directory's entries in order, without helpers. For a file, the list is empty.
     fn list(&self, directory: &Path) -> io::Result<Vec<PathBuf>> {
         let below = self.copies.iter().filter_map(|(to, _)| to.strip_prefix(directory).ok());
         let mut names: Vec<String> =
@@ -221,8 +221,8 @@ impl<'a> NodeFiles<'a> {
     }
 }
 
-/// Keeps `[chaos]` from crashing the kinds that run first commands or drivers, whose files record
-/// what the later commands expect. A scenario's own `budget.down` or `[[faults]]` take precedence.
+/// Keeps `[chaos]` from crashing the kinds that run `first_` commands or drivers, because later
+/// commands rely on their files. A scenario's own `budget.down` or `[[faults]]` take precedence.
 pub(crate) fn protect_testers(scenario: &mut Scenario, commands: &[TestCommand]) {
     let Nodes::Kinds(kinds) = &scenario.cluster.nodes else { return };
     let writes_state =
@@ -238,7 +238,7 @@ pub(crate) fn protect_testers(scenario: &mut Scenario, commands: &[TestCommand])
     }
 }
 
-/// Rejects the test commands of a stored plan if no node could run one of them.
+/// Returns an error if a test command of a stored plan names an unknown kind of node.
 pub(crate) fn validate(commands: &[TestCommand], roster: &Roster) -> Result<(), String> {
     match commands.iter().find(|command| roster.kinds().all(|kind| kind != command.kind)) {
         Some(command) => {

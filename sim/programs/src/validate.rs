@@ -59,7 +59,7 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
     validate_faults(scenario)
 }
 
-/// Checks that each fault with `at_site` waits for a program that reports its sites.
+/// Checks that each `at_site` fault can target a program that has `limits.stall_rare` set.
 fn validate_site_faults(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
     let roster = Roster::new(&scenario.cluster, &[]);
     let has_sites = |program: &Program| program.limits.stall_rare.is_some();
@@ -279,13 +279,13 @@ pub(crate) fn validate_faults(scenario: &Scenario) -> Result<(), InvalidSetting>
     disk_faults.try_for_each(|disk| validate_disk_fault(&["chaos", "disk"], disk))
 }
 
-/// Rejects the faults of addresses and names, for programs that have no sockets to each other.
+/// Rejects `address` and `dns` faults. Call this if the programs do not communicate over sockets.
 pub(crate) fn reject_name_faults(scenario: &Scenario) -> Result<(), InvalidSetting> {
     const MESSAGE: &str = "`address` and `dns` need programs that communicate through sockets";
     find_name_fault(scenario).map_or(Ok(()), |path| invalid(path, MESSAGE))
 }
 
-/// Returns the path of a table with a fault of addresses or names.
+/// Returns the key path of a scenario table that has an `address` or `dns` fault, if any.
 pub(crate) fn find_name_fault(scenario: &Scenario) -> Option<&'static [&'static str]> {
     let mut kinds = scenario.faults.iter().map(|fault| fault.spec().kind);
     if kinds.any(|kind| matches!(kind, KindSpec::Address(_) | KindSpec::Dns(_))) {

@@ -28,7 +28,7 @@ pub(crate) fn select_story(recording: &Recording) -> Option<Selection> {
     Some(builder.select(&recording.outcome, &recording.operations, &novel_events(recording)))
 }
 
-/// Returns the last few events before the violation that print what no passing run does.
+/// Returns the last few events up to the violation that print a line seen in no passing run.
 fn novel_events(recording: &Recording) -> Vec<EventId> {
     const EVENTS_MAX: usize = 4;
     let (Some(violation), true) = (recording.violation(), recording.has_programs()) else {

@@ -55,8 +55,8 @@ pub trait Runner {
     /// Returns an error message if the analysis cannot be completed.
     fn findings(&mut self, recording: &Recording) -> Result<Findings, String>;
 
-    /// Reruns the recorded plan up to event `at`, and runs a shell command on `node`. If `command`
-    /// is empty, dumps that node instead, or all nodes. Returns the lines to show.
+    /// Reruns the recorded plan up to event `at`, and runs a shell command on `node`. An empty
+    /// `command` dumps `node` instead, or all nodes if that is `None`. Returns the lines to show.
     ///
     /// # Errors
     /// Returns an error message if the nodes cannot be inspected.

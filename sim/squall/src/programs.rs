@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// How many failed runs the message of a failed test lists.
+/// The maximum number of failed runs to list in a test's failure message.
 const MAX_LISTED_RUNS: usize = 10;
 
 /// Starts building a test of a scenario with [real programs](crate::guide::programs). The
@@ -48,7 +48,7 @@ impl Programs {
     }
 
     /// Lets a [strategy](crate::guide::sweeping) choose the faults of each run, and stops at the
-    /// first failure. The number of seeds is the budget of runs.
+    /// first failure. The number of seeds limits the number of runs.
     ///
     /// ```no_run
     /// squall::programs("scenarios/failover.toml").strategy("portfolio").seeds(0..200).holds();
@@ -71,7 +71,7 @@ impl Programs {
         Programs { bound: Some(bound), ..self }
     }
 
-    /// Sets the most power losses that [`Programs::exhaustive`] tries at one crash point.
+    /// Limits how many power-loss states [`Programs::exhaustive`] tries at one crash point.
     pub fn crash_states(self, limit: u32) -> Programs {
         Programs { crash_states: Some(limit), ..self }
     }
@@ -139,7 +139,7 @@ impl Programs {
             seeds.is_none() && sets.is_empty() && !has_search,
             "a repro determines the runs of `.verify`: omit seeds, settings and strategies"
         );
-        // The verdict of a test must not depend on the speed of the host.
+        // Use a huge time limit, so that the verdict does not depend on the host's speed.
         let options = ["verify", "--json", "--for=1000h", "--out"].map(OsString::from);
         let results =
             self.run_squall(&[&options[..], &[new_output_dir().into(), path.into()]].concat());
@@ -217,14 +217,14 @@ impl Programs {
     }
 }
 
-/// Returns true if a repro may name files that only another machine has, as all older ones do.
+/// Returns true if a repro may contain host-specific paths. This is assumed for all older repros.
 fn may_have_absolute_paths(repro: &Path) -> bool {
     let text = std::fs::read_to_string(repro).unwrap_or_default();
     serde_json::from_str::<Value>(&text)
         .is_ok_and(|repro| repro["plan"]["config"]["host"]["relative_paths"] != true)
 }
 
-/// Returns a path for the results of a sweep that no other test uses.
+/// Returns a path for a sweep's output directory, unique to this call.
 fn new_output_dir() -> PathBuf {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     let number = COUNT.fetch_add(1, Ordering::Relaxed);
@@ -233,7 +233,7 @@ fn new_output_dir() -> PathBuf {
 
 /// The exit code and the output of `squall run --json` or `squall sweep --json`.
 struct Results {
-    /// The output directory of a sweep. A failed test leaves it behind, for its repros.
+    /// The output directory of a sweep. It is kept if the test fails, because it holds the repros.
     out: Option<PathBuf>,
     code: Option<i32>,
     /// The runs, followed by their summary.
@@ -264,7 +264,7 @@ impl Results {
         let describe = |gap: &Value| {
             let label = if gap["vacuous"] == true { "vacuous" } else { "warning" };
             let label = if gap["denied"] == true { "denied" } else { label };
-            // The executable may be of an earlier release, which has no `message`.
+            // Fall back to `problem`: an executable from an earlier release prints no `message`.
             format!("{label}: {}", text(gap.get("message").unwrap_or(&gap["problem"])))
         };
         // A sweep has a list for each scenario.
@@ -279,7 +279,7 @@ impl Results {
         let mut lines = vec![self.stderr.trim_end().to_string()];
         let failed = self.records.iter().filter(|run| run["kind"] == "run" && run["exit"] != 0);
         for run in failed.take(MAX_LISTED_RUNS) {
-            // For a stale repro, the verdict comes from a rerun, not from its own passing run.
+            // A stale repro's own run passes, so describe the rerun that decided the verdict.
             let reruns = [&run["delayed"], &run["variants"]["failure"], &run["original"]];
             let run = reruns.into_iter().find(|rerun| !rerun.is_null()).unwrap_or(run);
             let violation = &run["violation"];

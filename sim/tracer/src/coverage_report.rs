@@ -24,7 +24,7 @@ pub struct CoveredFile {
     pub blocks: Vec<CoveredBlock>,
 }
 
-/// A block of Go, or a region of LLVM.
+/// A Go coverage block, or an LLVM coverage region.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CoveredBlock {
@@ -34,7 +34,7 @@ pub struct CoveredBlock {
     pub end: [u32; 2],
     /// The number of Go statements.
     pub statements: u32,
-    /// The number of lines of the function that begins with this block, or 0.
+    /// If this is a function's first block, the number of lines in the function. Otherwise 0.
     pub function_lines: u32,
     /// Whether this is the space between two statements.
     pub is_gap: bool,

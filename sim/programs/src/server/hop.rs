@@ -36,7 +36,7 @@ pub(super) fn apply_defaults(scenario: &mut Scenario, config: &Config) {
     if config.client != Client::Lines || scenario.cluster.clients == 0 {
         return;
     }
-    // If there is only one kind of node, its programs are the servers, and `client_kind` is empty.
+    // With only one kind of node, the client programs are also the servers: `client_kind` is empty.
     let kind = if config.programs.len() > 1 { config.target_kind() } else { None };
     scenario.cluster.client_kind.get_or_insert_with(|| kind.unwrap_or_default().to_string());
     scenario.workload.pace.get_or_insert(PACE);

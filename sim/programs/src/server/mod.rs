@@ -230,7 +230,7 @@ impl<P: ServerProtocol> ProgramProtocol for P {
         }
         enable_end_checks(scenario);
         hop::apply_defaults(scenario, &config.decode());
-        // Ordinary tests expect their own work to take time.
+        // If no node has a program, default to 1 µs per step: ordinary tests expect time to pass.
         if !config.decode().programs.values().any(|program| program.may_have_command()) {
             for program in config.programs.values_mut() {
                 program.limits.step_time.get_or_insert(Span::micros(1));

@@ -14,7 +14,7 @@ pub(super) struct ClientErrors {
     first_refusal: OnceCell<String>,
     /// The server's name and the bytes of the last response that was not a success.
     last: RefCell<Option<(String, Vec<u8>)>>,
-    /// Whether any response has been well-formed, which shows that the scenario's client is right.
+    /// Whether any response was well-formed. If so, the client speaks the server's protocol.
     pub(super) has_valid_response: Cell<bool>,
 }
 

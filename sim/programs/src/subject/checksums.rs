@@ -40,20 +40,20 @@ pub(super) fn record_image(program: &Program, checksums: &mut Checksums) -> Resu
     Ok(())
 }
 
-/// Returns the key for the digest of a bind mount, whose source may also be that of a `copy`.
+/// Returns the key of a bind mount's digest. A prefix separates it from a `copy` of the same path.
 pub(super) fn mount_key(source: &str) -> String {
     format!("{MOUNT_PREFIX}{source}")
 }
 
-/// Returns what a configuration starts, with the files that have changed since `recorded`. An image
-/// is listed as `image SOURCE`, followed by the scenario's `entrypoint`.
+/// Lists the commands and images that `config` starts, each with its files that differ from
+/// `recorded`. An image is listed as `image SOURCE`, followed by the scenario's `entrypoint`.
 pub(super) fn list_commands(
     config: &Config,
     roster: &Roster,
     recorded: &Checksums,
 ) -> Vec<ProgramCommand> {
     let mut commands = Vec::new();
-    // The files of an archive cannot change, and its images have other digests.
+    // Skip the comparison for an archive: its files cannot change, and its image digests differ.
     let recorded = if project::archive().is_some() { &Checksums::new() } else { recorded };
     let mounts = mounts::resolve(config, roster).unwrap_or_default();
     for (kind, program) in &config.programs {

@@ -9,13 +9,14 @@ use squall::engine::run::Outcome;
 use squall::engine::subject::PlanError;
 use squall::prelude::{Span, Time};
 
-/// How much longer than the run a job may take in the control. Faults can cut its work short.
+/// The extra time in a control run for a program to exit by itself, which shows that it is a job
+/// rather than a service. Faults can make a job exit early.
 const JOB_ALLOWANCE: Span = Span::secs(120);
 
-/// Runs a plan, and returns what has worked in it.
+/// Runs a plan, and returns the checks that passed.
 type Runner<'a> = &'a dyn Fn(&Plan) -> Result<Vec<Topic>, PlanError>;
 
-/// Turns each suspect into the run's violation or into a warning.
+/// Judges each suspected failure: a violation if its check passes without faults, else a warning.
 pub(super) fn judge(
     plan: &Plan,
     findings: Findings,
@@ -43,7 +44,8 @@ pub(super) fn judge(
     Ok(())
 }
 
-/// The control lasts as long as the extended run, because a service can also fail with age.
+/// Returns the plan of the control run. It lasts `length`, including any extension of the original
+/// run, because a service can also fail merely from running for long.
 fn without_faults(plan: &Plan, length: Span) -> Plan {
     let mut control = Plan { faults: Vec::new(), overrides: Vec::new(), ..plan.clone() };
     let extension = length.saturating_sub(plan.scenario.duration);

@@ -1,5 +1,5 @@
-//! Finds the runtime checks that are compiled into programs, such as a race detector. A build that
-//! has lost one can pass although it still has the bug.
+//! Finds the runtime checks that are compiled into programs, such as a race detector. A later build
+//! without such a check can pass although it still has the bug.
 
 use crate::project;
 use std::collections::BTreeMap;
@@ -30,7 +30,7 @@ pub(super) fn find(path: &str) -> Vec<String> {
     detectors.lines().map(|detector| format!("{detector} in {name}")).collect()
 }
 
-/// Returns a line for each detector in an executable.
+/// Returns the names of the detectors in an executable, one per line.
 fn scan(file: PathBuf) -> String {
     let bytes = std::fs::read(file).unwrap_or_default();
     let mut lines = String::new();

@@ -27,7 +27,8 @@ pub(super) fn inspect<P: ProgramProtocol>(
     paths.cores = Some(target.clone());
     let started = start_run::<P>(plan, &paths, Purpose::Dump, tracker.as_ref())?;
     let mut dump = stop(subject, started, request, tracker.clone(), &mut act)?;
-    // Only for a dump does the tracer track the unsynced data of a run without power losses.
+    // A dump makes the tracer track unsynced data, which it otherwise skips if the plan has no
+    // power loss. Rerun without the dump to check that the tracking did not change the run.
     if !can_lose_power(&plan.faults) {
         let paths = OutputPaths::default();
         let started = start_run::<P>(plan, &paths, Purpose::Verdict, tracker.as_ref())?;

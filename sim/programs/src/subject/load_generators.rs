@@ -1,4 +1,4 @@
-//! Keeps `[chaos]` away from the services that only create load.
+//! Exempts load generators from the faults of `[chaos]`.
 
 use crate::config::{Config, Program, initial_nodes_of};
 use crate::host::Run;
@@ -25,7 +25,7 @@ pub(super) fn spare_declared(scenario: &mut Scenario, config: &Config) -> bool {
     config.programs.len() > 1 && config.programs.values().any(may_be_job)
 }
 
-/// Spares the kinds that have shown by time 0 that they serve nothing, and only call other nodes.
+/// Adds to `budget.spare` the kinds that, up to time 0, only called other nodes and served nothing.
 pub(super) fn spare_observed(plan: &mut Plan, config: &Config, run: &Run) {
     let is_generator = |node: NodeId| {
         let health = run.health();

@@ -324,13 +324,13 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Verdict,
-    /// The run repeats another without its faults.
+    /// The run repeats an earlier run without its faults.
     Control,
-    /// The run ends with a dump, which has the durable files and the cores of failed programs.
+    /// The run ends with a dump of the durable files and of the core files of failed programs.
     Dump,
 }
 
-/// A run at time 0.
+/// A run that has been started and has reached time 0.
 struct StartedRun<P: ProgramProtocol> {
     plan: Plan,
     config: P::Config,
@@ -405,7 +405,7 @@ fn all_configs<P: ProgramProtocol>(plan: &Plan) -> Vec<Config> {
         .collect()
 }
 
-/// Checks that a restart leaves each node with an image or without one, and with its mounts.
+/// Rejects a restart that adds or removes a node's image, or changes `mounts` or `sidecar_of`.
 fn check_restart_images(base: &Config, overridden: &Config) -> Result<(), String> {
     for (kind, program) in &overridden.programs {
         let Some(old) = base.programs.get(kind) else { continue };

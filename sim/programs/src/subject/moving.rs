@@ -1,4 +1,4 @@
-//! Records the host in a plan, and finds the files of a repro in another directory or checkout.
+//! Records facts about the host in a plan, and relocates a repro to another directory or checkout.
 
 use super::checksums::{MOUNT_PREFIX, cached_checksum, mount_key};
 use super::plan_config::{CHECKSUMS_KEY, SplitPlan};
@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 pub(super) const HOST_KEY: &str = "host";
-/// The architecture of a plan that records none.
+/// The architecture to assume if a plan does not record one.
 const DEFAULT_ARCHITECTURE: &str = "x86_64";
 
 /// The value of [`HOST_KEY`] in `plan.config`. It has no effect on the run.
@@ -32,13 +32,13 @@ pub(super) struct RecordedHost {
     facts: BTreeMap<String, String>,
     /// Whether the paths of all programs, scripts, copies, mounts and images are host-independent.
     relative_paths: bool,
-    /// The project, if the scenario has spelled out its absolute path.
+    /// The project directory, if the scenario contains its absolute path.
     #[serde(skip_serializing_if = "Option::is_none")]
     directory: Option<String>,
     /// The programs that the scenario names without a path, and that were on the user's `PATH`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     on_path: Vec<String>,
-    /// The runtime checks in the programs, which `squall verify` expects in later builds too.
+    /// The runtime checks compiled into the programs. `squall verify` expects them in later builds.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     detectors: Vec<String>,
     /// The Go test or subtest that failed under `squall exec`, for `squall verify`.
@@ -52,7 +52,7 @@ impl RecordedHost {
     }
 }
 
-/// Adds the programs that `config`, before its paths are resolved, takes from the user's `PATH`.
+/// Adds to `found` the programs that come from the user's `PATH`. `config` has unresolved paths.
 pub(super) fn add_path_lookups(config: &Config, roster: &Roster, found: &mut Vec<String>) {
     for (kind, words) in config.all_commands(roster) {
         if config.programs.get(kind).is_some_and(|program| !program.has_image())
@@ -74,7 +74,7 @@ fn current_facts(config: &Value) -> BTreeMap<String, String> {
     let mut facts: BTreeMap<_, _> =
         FACTS.iter().map(|it| (it.0.to_string(), it.1.clone())).collect();
     if project::archive().is_none() && has_images(config).contains(&false) {
-        // The dynamic loader changes with each build of the C library.
+        // The dynamic loader's checksum identifies the build of the C library.
         facts.insert("C library".to_string(), cached_checksum(DYNAMIC_LOADER));
     }
     facts
@@ -84,7 +84,7 @@ pub(super) fn record_host(config: &mut Value, on_path: Vec<String>) {
     let directory = project::directory().display().to_string();
     let text = without_records(config);
     let spelled_out = on_path.iter().fold(text.clone(), |text, path| text.replace(path, ""));
-    // Ignore top-level paths such as `/srv`, and containers: there the path may be the node's.
+    // Skip top-level paths such as `/srv`, and plans with images: a match may be a node's path.
     let is_named = directory.matches('/').count() > 1
         && !has_images(config).contains(&true)
         && replace_directory(&spelled_out, &directory, "") != spelled_out;
@@ -122,7 +122,7 @@ fn without_records(config: &Value) -> String {
     entries.filter(|it| !skipped.contains(&it.0.as_str())).map(|it| it.1.to_string()).collect()
 }
 
-/// Returns the files with a checksum that `text` names by their paths, and not through `PATH`.
+/// Returns the checksummed files whose full paths appear in `text`. This omits `PATH` lookups.
 fn named_files(config: &Value, text: &str) -> Vec<String> {
     let keys = config[CHECKSUMS_KEY].as_object().into_iter().flat_map(|table| table.keys());
     let paths = keys.map(|key| key.strip_prefix(MOUNT_PREFIX).unwrap_or(key));
@@ -130,7 +130,7 @@ fn named_files(config: &Value, text: &str) -> Vec<String> {
     paths.filter(is_named).map(String::from).collect()
 }
 
-/// Returns true if a file of a plan exists. That of an image may be followed by a tag.
+/// Returns true if a file that a plan names exists. An image's path may end in `:TAG`.
 fn exists(path: &str) -> bool {
     let untagged = path.split_once(':').map_or(path, |(path, _)| path);
     project::host_path(path).exists() || project::host_path(untagged).exists()
@@ -187,7 +187,8 @@ fn find_project(files: &[String], repro: &Path) -> Option<PathBuf> {
     (found != here).then(|| found.to_owned())
 }
 
-/// Returns the outermost directory below which `files` have the same paths as in the project.
+/// Guesses the old project directory: the outermost common ancestor of `files` such that their
+/// paths relative to it all exist in the current project.
 fn find_old_project(files: &[String]) -> Option<&str> {
     let mut candidates =
         Path::new(files.first()?).ancestors().filter_map(Path::to_str).collect::<Vec<_>>();
@@ -214,7 +215,7 @@ fn move_absolute_paths(repro: &mut ReproParts<'_>, files: &[String]) -> Option<S
         repro.sets.iter_mut().chain([&mut *repro.text]).for_each(|text| *text = edit(text));
         return Some(moved(old));
     }
-    // A path with a plain checksum is an input rather than the old project directory.
+    // A path that has its own checksum is an input, so it cannot be the old project directory.
     let checksums = repro.plan.config[CHECKSUMS_KEY].clone();
     let is_directory = |old: &&str| checksums.get(old).is_none();
     let missing: Vec<String> = files.iter().filter(|it| !exists(it)).cloned().collect();
@@ -233,8 +234,8 @@ fn move_absolute_paths(repro: &mut ReproParts<'_>, files: &[String]) -> Option<S
     Some(format!("using {file} by its absolute path, and not the one in the current directory"))
 }
 
-/// Looks up the programs from the user's `PATH` again, as the scenario would. Returns notes for the
-/// user, and the paths that the plan now has.
+/// Repeats the `PATH` lookups that the plan recorded, and updates its paths. Returns notes for the
+/// user, and the new paths.
 fn repeat_path_lookups(plan: &mut Plan) -> (Vec<String>, Vec<String>) {
     let (mut notes, mut paths) = (Vec::new(), Vec::new());
     for old in RecordedHost::of(&plan.config).on_path {
@@ -257,7 +258,7 @@ impl<P: ProgramProtocol> Portability for ProgramSubject<P> {
     fn relocate(&self, mut repro: ReproParts<'_>, path: &Path) -> Vec<String> {
         if let Some(source) = repro.plan.config[SOURCE_KEY].as_str().map(PathBuf::from) {
             let beside = path.with_file_name(source.file_name().unwrap_or_default());
-            // A missing archive is an error, and no reason to run the programs of this host.
+            // Keep using the archive even if it is missing: fail rather than run host programs.
             if source.extension() == Some("tgz".as_ref()) {
                 let archive = if !source.exists() && beside.exists() { &beside } else { &source };
                 set_source(&mut repro, Some(archive));

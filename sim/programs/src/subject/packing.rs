@@ -17,12 +17,13 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 thread_local! {
-    /// The files that this thread's runs have used, while it records them.
+    /// The files that this thread's runs have used, or `None` while they are not being recorded.
     static USED: RefCell<Option<BTreeSet<UsedFile>>> = const { RefCell::new(None) };
     static HIDES_ENVIRONMENT: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Returns the variables of `inherit` with their values. An archive never gets this process's.
+/// Returns the variables in `program.inherit` with their values. A run from an archive takes the
+/// values from the archive, never from this process's environment.
 #[expect(clippy::disallowed_methods, reason = "a plan must not store values that may be secret")]
 pub(crate) fn inherited(program: &Program) -> impl Iterator<Item = (String, String)> {
     program.inherit.iter().filter_map(|entry| {
@@ -39,7 +40,7 @@ pub(crate) fn inherited(program: &Program) -> impl Iterator<Item = (String, Stri
         };
         match value {
             Some(value) => Some((name.to_string(), value)),
-            // Under the variable's own name, a program would take the padding for a setting.
+            // Rename an unset variable, so that the program does not read the padding as its value.
             None => Some((format!("_{}", name.get(1..)?), padding?.to_string())),
         }
     })
@@ -58,12 +59,12 @@ struct Contents {
     request: PackRequest,
     /// The cache directory of each bind mount, with its source.
     mounts: Vec<(PathBuf, PathBuf)>,
-    /// The lines of the listing that name variables and inline files.
+    /// The lines about variables and inline files in the archive's listing.
     settings: BTreeSet<String>,
 }
 
 impl Contents {
-    /// Replaces the repro, the trace and the used files by those of a new run.
+    /// Runs `plan`, and stores its repro, trace and used files in place of any earlier ones.
     fn record(&mut self, plan: &Plan, run: &mut RecordFn<'_>) -> Result<(), PlanError> {
         USED.set(Some(BTreeSet::new()));
         let recorded = run(plan);
@@ -77,7 +78,7 @@ impl Contents {
         self.request.files.push(UsedFile { origin: None, path, extent });
     }
 
-    /// Adds what is needed to plan and boot the nodes of a kind. `tests` has its test commands.
+    /// Adds the files needed to plan and boot `kind`. `tests` holds the paths of its test commands.
     fn add_program(
         &mut self,
         kind: &str,
@@ -150,7 +151,7 @@ pub(super) fn pack(
     contents.record(plan, run)?;
     let variables: Vec<_> =
         configs.iter().flat_map(|it| it.programs.values()).flat_map(inherited).collect();
-    // An environment often has secrets, so it is left out unless that changes the run.
+    // Inherited variables often hold secrets, so pack them only if the run differs without them.
     if !variables.is_empty() {
         let expected = contents.request.repro.clone();
         HIDES_ENVIRONMENT.set(true);

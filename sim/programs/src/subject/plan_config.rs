@@ -20,28 +20,28 @@ use std::io;
 use std::path::Path;
 
 pub(super) const CHECKSUMS_KEY: &str = "checksums";
-/// Set if the scenario has images, or faults of addresses or names, so that all of its plans
-/// resolve names alike, also when they are pinned or shrunk.
+/// Set if the scenario has images, or `address` or `dns` faults. All of its plans then use the name
+/// server, even after pinning or shrinking.
 const NAME_SERVER_KEY: &str = "name_server";
 const SHUFFLE_KEY: &str = "shuffles_addresses";
 /// The commands of all test templates, which the shrinker edits. Every Antithesis harness has this
 /// key, even if the list is empty.
 pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
-/// Set if generated faults spare the services that turn out to be load generators.
+/// Set if generated faults must skip the services that are detected as load generators.
 pub(super) const SPARES_LOAD_KEY: &str = "spares_load";
 pub(super) const STRACE_KEY: &str = "strace";
 /// Set if the writes of containers before time 0 are durable. Older plans lack this key.
 const DURABLE_START_KEY: &str = "durable_start";
-/// The exhaustive search sets this key.
+/// Set by the exhaustive search. Makes each change to a file a step at which a fault can begin.
 const CHANGE_STEPS_KEY: &str = "change_steps";
-/// The shrinker sets this key when it shortens a run.
+/// The run's duration before shrinking. The shrinker sets this key when it shortens a run.
 const ORIGINAL_DURATION_KEY: &str = "original_duration";
 
 /// The `config` table of a restart fault, which overrides keys of the node's configuration.
 pub(super) type Overrides = BTreeMap<String, Value>;
 
-/// A plan whose keys for squall itself, such as `checksums`, have been moved from `plan.config`
-/// into separate fields. The rest of `plan.config` then parses as the protocol's configuration.
+/// A plan with squall's internal keys, such as `checksums`, moved from `plan.config` into separate
+/// fields. The rest of `plan.config` then parses as the protocol's configuration.
 pub(super) struct SplitPlan {
     pub(super) plan: Plan,
     pub(super) checksums: Checksums,
@@ -126,7 +126,7 @@ pub(super) fn restart_overrides(scenario: &mut Scenario) -> impl Iterator<Item =
     restarts.map(|restart| &mut restart.config).chain(chaos)
 }
 
-/// Gives the host paths in `table` the form that they have in a plan; see [`project`].
+/// Converts the host paths in `table` to the form that plans store; see [`project`].
 ///
 /// `table` is either a whole configuration or the overrides of a restart fault. `effective` is the
 /// parsed configuration with `table` applied.
@@ -198,7 +198,7 @@ fn resolve_copies(
     Ok(())
 }
 
-/// Makes the host paths of `mounts` in `table` canonical, so that equal sources have equal texts.
+/// Canonicalizes the host paths of `mounts` in `table`, so that sources can be compared as strings.
 fn resolve_mount_sources(
     table: &mut Value,
     config: &Config,

@@ -19,10 +19,10 @@ const MAX_WRITES_PER_KEY: u32 = 16;
 /// The largest transfer, and the largest addition to the counter.
 const MAX_AMOUNT: u32 = 5;
 
-/// The random choices from which a run's generator makes an operation of its workload.
+/// The random choices for one operation. The run's generator turns them into the operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Draft {
-    /// An index into the declared operations, or else into [`WorkloadModel::KINDS`].
+    /// An index into the declared operations if there are any, else into [`WorkloadModel::KINDS`].
     pub(super) kind: usize,
     pub(super) seed: u32,
     /// A value that is unique within the run.

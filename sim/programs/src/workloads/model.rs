@@ -88,7 +88,7 @@ macro_rules! sum_of_models {
             fn partition(&self) -> u64 {
                 match self {
                     $(Operation::$variant(_) => Partition::$variant as u64,)*
-                    // An operation without a model constrains no other.
+                    // An operation without a model is independent, so it gets its own partition.
                     Operation::Declared(call) => !call.id,
                     Operation::Draft(_) => unreachable!("a history has no drafts"),
                 }
@@ -161,7 +161,7 @@ impl Operation {
         if let Operation::Declared(call) = self { Some(call) } else { None }
     }
 
-    /// Returns the model's operation that a declared one performs, and otherwise `self`.
+    /// Returns the model operation that `self` wraps, or `self` if it wraps none.
     pub(super) fn modelled(&self) -> &Operation {
         self.call().and_then(|call| call.model.as_ref()).unwrap_or(self)
     }
@@ -173,7 +173,7 @@ impl Answer {
         if let Answer::Declared(result) = self { Some(&result.name) } else { None }
     }
 
-    /// Returns the result of [`Operation::modelled`].
+    /// Like [`Operation::modelled`], for a result.
     pub(super) fn modelled(&self) -> &Answer {
         let Answer::Declared(result) = self else { return self };
         result.model.as_ref().unwrap_or(self)

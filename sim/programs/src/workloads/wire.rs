@@ -93,7 +93,7 @@ impl LineModel for WorkloadModel {
     }
 }
 
-/// Returns the request of a model's operation, whose `id` the caller sets.
+/// Encodes a model operation as a JSON request. The caller adds the `id` field.
 pub(super) fn encode(operation: &Operation) -> Value {
     match operation {
         Operation::Lists(steps) => json!({ "op": "txn", "txn": encode_steps(steps, APPEND) }),

@@ -9,7 +9,7 @@ use std::fmt::Write;
 
 const ROW_HEIGHT: usize = 18;
 const MIN_LANE_WIDTH: usize = 46;
-/// The width that the lanes share, which leaves 65 characters of text in a window of 1,300 px.
+/// The total width of the lanes, in pixels. It leaves 65 characters of text in a 1,300 px window.
 const LANES_WIDTH: usize = 330;
 /// Lanes are never closer than this, so that an arrow between neighbours can be seen.
 const NARROWEST_LANE: usize = 16;

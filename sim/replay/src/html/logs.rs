@@ -53,8 +53,8 @@ pub(super) fn event_log_lines(recording: &Recording, event: EventId) -> Vec<Stri
     notice.into_iter().chain(records[omitted..].iter().map(format_record)).collect()
 }
 
-/// Renders the records of an event as lines to append to its description. A stack trace is shown
-/// whole, and in place of the other records.
+/// Renders an event's log records as lines to append to its description. If the event has a stack
+/// trace, renders only that, in full.
 pub(super) fn render_event_logs(recording: &Recording, event: EventId) -> String {
     if let Some(trace) = recording.story().and_then(|story| story.stack_traces.get(&event)) {
         let lines: Vec<String> = trace.iter().map(|line| escape_markup(line)).collect();
@@ -68,7 +68,7 @@ pub(super) fn render_event_logs(recording: &Recording, event: EventId) -> String
     event_log_lines(recording, event).iter().map(render).collect()
 }
 
-/// Renders what a program has printed at an event, without the banner of a boot.
+/// Renders a program's last lines of output at an event. Routine startup output is omitted.
 fn render_step_lines(recording: &Recording, event: EventId) -> String {
     let is_boot =
         recording.event(event).is_some_and(|it| matches!(it.kind, EventKind::Start { .. }));

@@ -1,4 +1,4 @@
-//! The log lines of all nodes in one list, with their templates.
+//! The log lines of all nodes in one list. A line's *template* is its message without the numbers.
 
 use super::Recording;
 use super::programs::OUTPUT_TARGET;
@@ -20,9 +20,9 @@ pub(crate) struct Line {
     pub(crate) text: String,
     /// The length of the message in bytes.
     pub(crate) message_len: usize,
-    /// Equal for the lines of one node that have the same template.
+    /// The id of the line's template. Each node's templates have their own ids.
     pub(crate) template: Option<usize>,
-    /// Whether no passing run of the sweep has printed the template.
+    /// Whether the line's template appears in none of the sweep's passing runs.
     pub(crate) is_novel: bool,
     /// Whether the template is rare in this run, or is novel and printed for the first time.
     pub(crate) is_unusual: bool,

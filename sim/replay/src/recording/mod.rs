@@ -66,7 +66,7 @@ pub struct Recording {
     has_programs: bool,
     folding: OnceLock<Folding>,
     log_lines: OnceLock<Vec<log_lines::Line>>,
-    /// The passing runs of the sweep that has found this run.
+    /// What the passing runs did in the sweep that found this run.
     passes: Option<TraitCounts>,
     /// The invocations and completions in order, each with its index in `operations`.
     operation_events: OnceLock<Vec<(EventId, usize)>>,

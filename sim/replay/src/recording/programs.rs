@@ -11,7 +11,7 @@ use squall_explore::sweep::failures::TraitCounts;
 pub(crate) const OUTPUT_TARGET: &str = "stdio";
 /// A field that the view of every real program has.
 const OUTPUT_FIELD: &str = "prints";
-/// The fields that explain little, or repeat the logs. Older traces have `said so far`.
+/// Fields hidden by default: they say little or repeat the logs. `said so far` is in older traces.
 const INTERNAL_FIELDS: [&str; 7] = [
     BeforeSync::ACROSS_BLOCKS_FIELD,
     "connections",
@@ -23,7 +23,7 @@ const INTERNAL_FIELDS: [&str; 7] = [
 ];
 
 impl Recording {
-    /// Gives real programs their short names, for a view that only people read.
+    /// Switches to the short names of real programs. Use this only for output that people read.
     #[doc(hidden)]
     pub fn shorten_names(&mut self) {
         if !self.has_programs() {
@@ -63,7 +63,7 @@ impl Recording {
         self.has_programs
     }
 
-    /// Highlights the lines whose templates none of these passing runs has printed.
+    /// Sets the passing runs to compare with. Lines whose template they lack are highlighted.
     #[doc(hidden)]
     pub fn compare_with(&mut self, passes: TraitCounts) {
         (self.passes, self.log_lines, self.story) =

@@ -19,7 +19,7 @@ impl Recording {
         })
     }
 
-    /// Returns true if an event has a row while packets are folded.
+    /// Returns true if an event gets a row in the default view, which hides most packets.
     pub(crate) fn has_row(&self, event: &Event) -> bool {
         if !self.has_programs() {
             return event.kind != EventKind::Idle;
@@ -61,7 +61,7 @@ impl Recording {
         self.folding().requests(id).len()
     }
 
-    /// Names the ends of a row, joined by `arrow`.
+    /// Returns the names of a row's sender and recipient, joined by `arrow`.
     pub(crate) fn locate_row(&self, ends: [Option<NodeId>; 2], arrow: &str) -> String {
         let names: Vec<&str> = ends.into_iter().flatten().map(|id| self.name(id)).collect();
         if names.is_empty() { "storm".to_string() } else { names.join(arrow) }
@@ -74,7 +74,7 @@ impl Recording {
             && !self.lines_at(event.id).is_empty()
     }
 
-    /// Returns the text of a row, with the most telling line that a program has printed there.
+    /// Returns the text of a row, with the most unusual line that the program printed at the event.
     pub(crate) fn describe_row(&self, event: &Event) -> String {
         let mut parts = self.row_parts(event);
         if self.has_programs() {
@@ -126,7 +126,7 @@ impl Recording {
     }
 }
 
-/// Returns the sender and the recipient of an event's own message, or only its place.
+/// Returns the sender and recipient of an event's message. With no message, only its node.
 pub(crate) fn packet_ends(event: &Event) -> [Option<NodeId>; 2] {
     match event.kind {
         EventKind::Deliver { from, .. } => [Some(from), event.place],

@@ -1,4 +1,4 @@
-//! Runs slow work on other threads, so that the screen keeps answering keys.
+//! Runs slow work on other threads, so that the interface stays responsive.
 
 use crate::{Recording, Runner};
 use squall_explore::job::Job;
@@ -11,18 +11,18 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
-/// Protocol code gets the stack that it has on the main thread.
+/// The worker's stack is as large as the main thread's, because it runs protocol code.
 const STACK_SIZE: usize = 8 << 20;
 
-/// What the command line does for the replay. Errors are messages for the user.
+/// The services that the command line provides to the replay. Errors are messages for the user.
 pub trait Backend: Sync {
     /// Calls `work` with a runner for this recording.
     fn with_runner(&self, run: &Recording, origin: &Origin, work: &mut dyn FnMut(&mut dyn Runner));
 
-    /// Reads the trace of a repro, or else runs the repro.
+    /// Loads a repro's trace. If there is no usable trace, runs the repro.
     fn load(&self, repro: &Path) -> Result<LoadedRepro, String>;
 
-    /// Adds `groups` to a baseline file, if there are any, and returns its entries.
+    /// Adds `groups`, which may be empty, to a baseline file. Returns the file's entries.
     fn update_baseline(&self, path: &str, groups: &[Finding]) -> Result<KnownFailures, String>;
 
     /// Returns the flags that the user has given for runs, such as `--isolate`.
@@ -38,7 +38,7 @@ pub struct LoadedRepro {
     pub origin: Option<Origin>,
     /// The shell command that opens the run.
     pub command: String,
-    /// The warnings that the same command would print.
+    /// The warnings that `command` would print.
     pub notes: Vec<String>,
 }
 
@@ -75,7 +75,7 @@ impl Worker {
     ) -> Task<T> {
         let ((sender, result), job) = (channel(), Arc::<Job>::default());
         let task = Task { job: job.clone(), result };
-        // If the thread has died, the task reports that.
+        // Ignore a send error: if the thread has died, `Task::wait` reports it.
         let _ = self.0.send(Box::new(move |backend| {
             let _ = job.run(|| work(backend)).map(|done| sender.send(done));
         }));

@@ -11,7 +11,7 @@ const COLUMNS_PER_SCROLL: usize = 20;
 pub(crate) enum Inspector {
     /// The user is typing the command.
     Prompt(String),
-    /// The session has yet to run the command, or to make a dump if the command is empty.
+    /// The command was submitted but has not run yet. An empty command requests a dump.
     Requested(String),
     Result(Page),
     /// The whole text of a log line.

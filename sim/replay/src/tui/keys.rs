@@ -45,7 +45,7 @@ pub enum Key {
 }
 
 impl Key {
-    /// Applies this key to an open prompt. Returns its text if the key submits it.
+    /// Applies this key to an open prompt. Returns the prompt's text if the key is Enter.
     pub(crate) fn edit(self, input: &mut Option<String>) -> Option<String> {
         match self {
             Key::Enter => return input.take(),

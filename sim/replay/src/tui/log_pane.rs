@@ -19,7 +19,7 @@ pub(crate) struct LogPane {
     pub(crate) rows: Option<Vec<LogRow>>,
     /// The row that the user has moved to. See [`LogPane::selected`].
     chosen: usize,
-    /// Whether keys go to the diagram, and the pane only follows its cursor.
+    /// Whether the diagram has the keyboard focus. The pane then only follows the diagram's cursor.
     pub(crate) is_following: bool,
     pub(crate) is_maximized: bool,
     /// The number of columns that are scrolled out of view.
@@ -36,10 +36,10 @@ pub(crate) struct LogRow {
     pub(crate) count: u64,
 }
 
-/// What the session must do after a key in the pane.
+/// What the session must do after the pane has received a key.
 pub(crate) enum LogAction {
     Show,
-    /// The pane has no use for the key.
+    /// The pane does not handle this key.
     Pass,
     Close,
     Scan(LogFilter),
@@ -59,7 +59,7 @@ pub(crate) struct LogFilter {
 }
 
 impl LogFilter {
-    /// Parses any terms `node:NAME` and `level:LEVEL`. The other words are a regular expression.
+    /// Parses `node:NAME` and `level:LEVEL` terms. The remaining words form a regular expression.
     fn parse(text: &str, recording: &Recording) -> Result<LogFilter, String> {
         let mut filter = LogFilter { text: text.trim().to_string(), ..LogFilter::default() };
         let mut words = Vec::new();

@@ -34,11 +34,11 @@ pub struct Session<'a> {
     /// The command that reopens the original run with a runner available.
     command: Option<String>,
     inspector: Option<Inspector>,
-    /// Without a worker, every action is complete when its call returns.
+    /// Runs slow actions in the background. If `None`, all actions are synchronous.
     worker: Option<Worker>,
     /// The origin of the plan, if the worker can run it.
     origin: Option<Origin>,
-    /// At most one task of each activity, with the index of its run.
+    /// The running tasks, at most one per activity. Each has the index of its run in `runs`.
     tasks: Vec<(Activity, usize, Task<Done>)>,
     /// Text that has yet to be copied to the clipboard.
     pub(crate) clip: Option<String>,
@@ -49,9 +49,9 @@ struct OpenRun {
     recording: Arc<Recording>,
     view: View,
     panes: Panes,
-    /// The filter of `view.rows`.
+    /// The filter that produced `view.rows`.
     shown: RowFilter,
-    /// The filter of the latest scan, which may not have ended.
+    /// The most recently requested filter. Its rows may not be ready yet.
     wanted: RowFilter,
     /// Index of the run that this what-if run was derived from.
     parent: usize,
@@ -128,8 +128,8 @@ impl<'a> Session<'a> {
         session.in_background(worker, repro.origin.clone())
     }
 
-    /// Moves slow actions to other threads, whose results [`App::poll`] collects. A failure of real
-    /// programs opens at its outline.
+    /// Moves slow actions to other threads; [`App::poll`] collects their results. For a failure of
+    /// real programs, also switches the view to the story's outline.
     #[doc(hidden)]
     #[must_use]
     pub fn in_background(mut self, worker: Worker, origin: Option<Origin>) -> Self {
@@ -272,7 +272,7 @@ impl<'a> Session<'a> {
         self.tasks.push((activity, run, Task::spawn(move || Ok(work(&recording)))));
     }
 
-    /// Starts work that runs plans, in place of any other. `work` also gets the selected event.
+    /// Starts work that runs plans, and cancels earlier such work. `work` gets the selected event.
     fn rerun(
         &mut self,
         activity: Activity,
@@ -321,8 +321,8 @@ impl<'a> Session<'a> {
         self.refresh_rows();
     }
 
-    /// Renders the current screen: that of [`render_frame`](crate::render_frame) with the log pane,
-    /// or the result of an inspection.
+    /// Renders the inspector's result if one is open. Otherwise renders the screen of
+    /// [`render_frame`](crate::render_frame), plus the log pane.
     #[must_use]
     pub fn render(&self, size: (u16, u16), theme: Theme) -> Buffer {
         let OpenRun { recording, view, panes, .. } = &self.runs[self.current];
@@ -383,7 +383,7 @@ impl<'a> Session<'a> {
             KeyOutcome::Other => self.switch_run(),
             KeyOutcome::Keep => self.save(false),
             KeyOutcome::Story => self.toggle_story(),
-            // The command of a what-if run must refer to a file.
+            // Save a what-if run first, because the copied command must name a file.
             KeyOutcome::Copy if self.view().what_if.is_some() => self.save(true),
             KeyOutcome::Copy => self.copy_command(self.current),
             KeyOutcome::Show
@@ -462,7 +462,8 @@ impl<'a> Session<'a> {
         self.clip.clone_from(&view.remark);
     }
 
-    /// Shows the events that led to the violation, until the analysis knows which are needed.
+    /// Toggles story mode. It shows all causes of the violation at first, and only the necessary
+    /// ones once the analysis has finished.
     fn toggle_story(&mut self) {
         let OpenRun { recording, view, panes, .. } = &mut self.runs[self.current];
         if recording.violation().is_none() {

@@ -43,7 +43,7 @@ pub trait App<'a> {
     /// Returns the replay that is on the screen, if any.
     fn session(&mut self) -> Option<&mut Session<'a>>;
 
-    /// Applies a key, and returns what the terminal must still do.
+    /// Handles a key, and returns the action that the caller must perform.
     fn press(&mut self, key: Key, page: u16) -> KeyOutcome;
 
     /// Collects the results of background work, and waits up to `timeout` for each. Returns true if
@@ -54,7 +54,7 @@ pub trait App<'a> {
     fn draw(&self, size: (u16, u16), theme: Theme) -> Buffer;
 }
 
-/// How long a frame waits for background work, so that quick work shows no progress.
+/// How long a frame waits for background work, so that quick work needs no progress message.
 const FRAME_DELAY: Duration = Duration::from_millis(15);
 /// Input poll timeout. Each timeout advances playback and the viewer's timers by one tick.
 const TICK: Duration = Duration::from_millis(50);

@@ -233,7 +233,7 @@ pub struct View {
     pub rows: Rc<Vec<EventId>>,
 }
 
-/// The display state that the released [`View`] has no fields for.
+/// Display state that is kept outside [`View`], because new fields would break its public API.
 #[derive(Debug, Default)]
 pub(crate) struct Panes {
     /// Whether story mode shows only the outline of the story.

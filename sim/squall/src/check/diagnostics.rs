@@ -34,7 +34,7 @@ pub(super) struct Diagnostics {
 }
 
 impl Diagnostics {
-    /// Removes the advice on keeping the repro, for a test that keeps it by itself.
+    /// Removes the advice on how to keep the repro. Used when the test saves the repro itself.
     pub(super) fn remove_keep_advice(&mut self) {
         self.rows.retain(|row| row.0 != "keep");
     }

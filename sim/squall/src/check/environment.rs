@@ -93,7 +93,7 @@ pub(super) fn target_dir() -> PathBuf {
     find_target_dir(&executable).map_or_else(|| manifest_dir().join("target"), Path::to_path_buf)
 }
 
-/// Cargo writes `CACHEDIR.TAG` only into a directory that it creates. One that existed before, such
+/// Cargo writes `CACHEDIR.TAG` only if it creates the target directory. An existing directory, such
 /// as a mounted cache, is recognised by `.rustc_info.json`.
 fn find_target_dir(executable: &Path) -> Option<&Path> {
     let markers = ["CACHEDIR.TAG", ".rustc_info.json"];

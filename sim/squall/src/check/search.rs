@@ -1,4 +1,4 @@
-//! Tests whose runs a search strategy chooses, and the sweep that they share with exhaustive tests.
+//! Runs the tests that use a search strategy. Exhaustive tests share the sweep code here.
 
 use super::failure::Failure;
 use super::repro::{ReproCheck, ReproFile, STALE_REPRO};
@@ -17,8 +17,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 impl Check {
-    /// Lets a [strategy](crate::guide::sweeping) such as `portfolio` choose the faults of each
-    /// run. The seeds must be one range, and their number is the budget of runs.
+    /// Lets a [strategy](crate::guide::sweeping) such as `portfolio` choose the faults of each run.
+    /// The seeds must be one range. The number of seeds limits the number of runs.
     ///
     /// ```
     /// use squall::example::Copies;
@@ -35,7 +35,7 @@ impl Check {
         Check { strategy: Some(name.to_string()), ..self }
     }
 
-    /// Returns the strategy, unless the test runs plain seeds.
+    /// Parses the strategy's name. Returns `None` if no strategy is set, or if it is `uniform`.
     pub(super) fn parse_strategy(&self) -> Result<Option<StrategyKind>, Failure> {
         let Some(name) = &self.strategy else { return Ok(None) };
         match StrategyKind::ALL.into_iter().find(|kind| kind.name() == name) {
@@ -91,7 +91,7 @@ impl Check {
         })?;
         for path in prepared.regressions.load_repros()? {
             let repro = ReproFile::read(&path, &path.to_string_lossy())?.validate(self.subject)?;
-            // Allow a stale repro: a fix may stop its faults from firing, and the search follows.
+            // Allow a stale repro: a fix may stop its faults from firing. The search still runs.
             let check = self.clone().repro(path).allow(STALE_REPRO);
             ReproCheck { check: &check, repro }.holds()?;
         }
@@ -138,9 +138,10 @@ enum Stop {
 pub(super) struct Host<'a> {
     prepared: &'a PreparedCheck,
     property: Option<&'a str>,
-    /// False for an exhaustive search, which completes its level after an expected violation.
+    /// False for an exhaustive search, which finishes the current level even after a violation that
+    /// the test expects.
     is_sampling: bool,
-    /// The stop with the lowest task number, which does not depend on the number of jobs.
+    /// The earliest stop by task number, so that the result is the same for any number of jobs.
     stop: Mutex<Option<(u64, Stop)>>,
     pub(super) is_found: AtomicBool,
 }

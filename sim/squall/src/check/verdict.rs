@@ -7,8 +7,8 @@ use squall_engine::run::Ending;
 use squall_engine::scenario::Waiver;
 use squall_explore::FinishedRun;
 
-/// Fails if the run did not pass. Also fails for a warning that is denied or marks a mistake,
-/// unless its code is in `allowed`.
+/// Fails if the run did not pass. Also fails on a warning that is denied or is not merely advisory,
+/// unless the warning's code is in `allowed`.
 pub(super) fn check_holds(run: &FinishedRun, allowed: &[String]) -> Result<(), Failure> {
     if run.report.outcome.ending != Ending::Passed {
         return Err(Failure::from_failed_run(run));

@@ -4,7 +4,7 @@ use crate::vacuity::panic_message;
 use squall::Check;
 use squall::prelude::*;
 
-/// Fails in every way once a node restarts, or the first node is down.
+/// Breaks its properties and its assumptions when a node restarts or the first node is down.
 struct Fragile {
     has_restarted: bool,
     asserts_first: bool,

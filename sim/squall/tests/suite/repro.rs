@@ -67,12 +67,13 @@ fn variant_decides_if_the_original_run_cannot_be_repeated() {
     assert_contains(&message, &["linearizable violated", "passes, but variant 3 fails"]);
 }
 
-/// Computes the exact probability that the bound exceeds the true rate after any of 80 runs.
+/// Computes the exact probability that the lower bound on the failure rate exceeds the true rate at
+/// any point in 80 runs.
 #[test]
 fn failure_rate_bound_holds_under_any_stopping_rule() {
     let measured = |failing, runs| FailureRate::new(Family::Fresh, failing, runs);
     for rate in [0.02, 0.1, 0.5] {
-        // The probability of each number of failures, on the paths without a wrong bound so far.
+        // `paths[n]` is the probability of `n` failures with no wrong bound so far.
         let mut paths = vec![1.0];
         for runs in 1..=80 {
             paths.push(0.0);

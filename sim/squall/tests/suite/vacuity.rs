@@ -215,7 +215,7 @@ fn unused_fault_is_a_warning_only_if_it_is_listed() {
         message.starts_with("single: denied: 6 seeds passed, but\n  unused-faults"),
         "{message}"
     );
-    // These pauses are so rare that only other seeds have one.
+    // Pauses are rare here, so the test can pick seeds that have none.
     let rare = denying("pause = { every = '12s', for = '50ms' }");
     let outcomes = rare.clone().outcomes();
     let unpaused = outcomes.filter(|(_, it)| it.strikes.iter().all(|fault| fault.kind != "pause"));

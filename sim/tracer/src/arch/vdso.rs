@@ -73,7 +73,7 @@ pub(crate) struct ClockPage(NonNull<[AtomicI64; WORDS]>);
 impl ClockPage {
     /// The size of the clock file that programs map: the clock page, then one page of code.
     pub(crate) const FILE_SIZE: u64 = 2 * PAGE as u64;
-    /// The offset in that file of the code for injected syscalls, and of their arguments.
+    /// The file offset of the code for injected syscalls. `ARGUMENTS` is the buffer for their data.
     pub(crate) const STUB: u64 = (PAGE + SLOT * FUNCTIONS.len()) as u64;
     pub(crate) const ARGUMENTS: Range<u64> = 128..PAGE as u64;
 

@@ -1,4 +1,4 @@
-//! Answers the requests that an earlier run has already made.
+//! Caches the tracer's responses, so that runs with a common prefix need not execute it again.
 //!
 //! A node is a function of its requests, so all runs of a node form a tree. While a run stays in
 //! that tree, its node does not exist. At the first new request, the node is restored from its
@@ -13,7 +13,7 @@ use crate::ipc::{Input, Reply, Request, SnapshotRequest, Warning};
 use std::time::{Duration, Instant};
 
 const ROOT: usize = 0;
-/// Each snapshot also takes threads, descriptors and mounts.
+/// Limits the number of snapshots, which use threads, descriptors and mounts as well as memory.
 const SNAPSHOTS_MAX: usize = 48;
 /// The tree of requests may use `1 / TREE_SHARE` of the memory limit.
 const TREE_SHARE: u64 = 8;
@@ -32,11 +32,11 @@ pub enum Reuse {
     Possible,
     /// The tracer has failed or its cache is full, so it must be replaced.
     Exhausted,
-    /// The programs do not repeat their runs, or each run's coverage must be measured.
+    /// Tracers must not be reused: the programs are not repeatable, or coverage is being measured.
     Never,
 }
 
-/// A request, and the state of its node afterwards.
+/// A request and its reply in the tree. The entry also identifies the node's state afterwards.
 #[derive(Debug, Default)]
 struct Entry {
     parent: usize,
@@ -55,7 +55,7 @@ struct Snapshot {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Cursor {
-    /// The entry of the node's latest request in this run, unless the tree is full.
+    /// The entry of the node's latest request in this run. It is stale once the tree is full.
     entry: usize,
     /// Whether the node exists in the tracer.
     is_live: bool,
@@ -63,7 +63,7 @@ struct Cursor {
     unsaved: Duration,
     /// The total time that runs have spent on repeating requests since the node's last snapshot.
     repeated: Duration,
-    /// The value of `unsaved` at the latest snapshot that was refused.
+    /// The value of `unsaved` when the tracer last refused to take a snapshot.
     refused_at: Duration,
     copy_time: Duration,
 }
@@ -86,8 +86,8 @@ fn now() -> Instant {
     Instant::now()
 }
 
-/// Returns [`Response::memory`](crate::ipc::Response). If the tracer has failed, the next request
-/// reports that.
+/// Sends a snapshot request, and returns [`Response::memory`](crate::ipc::Response). Errors are
+/// ignored here: if the tracer has failed, the next request reports it.
 fn control(process: &mut Process, node: usize, snapshot: SnapshotRequest) -> Option<u64> {
     let request = Request { node: node as u32, snapshot: Some(snapshot), ..Request::default() };
     decode(&process.exchange(&encode(&request).ok()?).ok()?).ok()?.memory
@@ -204,7 +204,8 @@ impl Cache {
         Err(reason).during("repeat the beginning of an earlier run")
     }
 
-    /// Returns false if a repeated request gets another response.
+    /// Restores the node's latest snapshot, and repeats the requests since then. Returns false if a
+    /// response differs from the cached one.
     fn catch_up(
         &mut self,
         process: &mut Process,
@@ -239,7 +240,7 @@ impl Cache {
         Ok(true)
     }
 
-    /// Returns true if `entry` has a snapshot, and the node is now a copy of it.
+    /// Restores the node from the snapshot at `entry`. Returns true on success.
     fn restore(&mut self, process: &mut Process, node: usize, entry: usize) -> bool {
         let Some(index) = self.snapshots.iter().position(|it| it.entry == entry) else {
             return false;
@@ -252,7 +253,7 @@ impl Cache {
         if self.reuse != Reuse::Possible || self.snapshots.iter().any(|it| it.entry == entry) {
             return;
         }
-        // A new snapshot is taken before older ones make room for it.
+        // Cap the size, because older snapshots are evicted only after the new one exists.
         let (started, limit) = (now(), self.memory / 4);
         let size = control(process, node, SnapshotRequest::Save { id: entry, limit });
         let cursor = &mut self.cursors[node];
@@ -285,7 +286,7 @@ impl Cache {
             let Cursor { repeated, copy_time, .. } = *cursor;
             *cursor = Cursor { repeated, copy_time, ..Cursor::default() };
         }
-        // The tracer never frees the executables that it has read from the nodes' disks.
+        // Replace a tracer that has grown too large: it never frees the executables it has read.
         if self.reuse == Reuse::Possible
             && control(process, 0, SnapshotRequest::EndRun).is_none_or(|it| it > self.memory / 2)
         {

@@ -17,7 +17,7 @@ fn can_map_all_ids() -> bool {
         && fs::read("/proc/self/setgroups").is_ok_and(|policy| policy.starts_with(b"allow"))
 }
 
-/// Returns a name for the ids that a tracer with images gets, for use in a file name.
+/// Describes the id mapping that a tracer with images gets, in a form suitable for a file name.
 pub(crate) fn describe() -> String {
     if can_map_all_ids() {
         return "all-ids".to_string();
@@ -67,7 +67,7 @@ fn find_range(table: &str, passwd: &str, uid: u32) -> Option<IdRange> {
     })
 }
 
-/// Maps the user's own ids to 0, and the subordinate ids to those from 1.
+/// Maps the user's own uid and gid to 0, and the subordinate ids to 1 and up.
 fn map_subordinate(pid: u32, [users, groups]: [IdRange; 2]) -> io::Result<()> {
     let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
     for (program, own, (first, count)) in [("newuidmap", uid, users), ("newgidmap", gid, groups)] {

@@ -59,10 +59,11 @@ impl Tracer {
     }
 }
 
-/// The use of one tracer for several runs, which then share their common prefixes.
+/// Methods for reusing one tracer across runs, so that common prefixes execute only once.
 #[doc(hidden)]
 impl Tracer {
-    /// Returns a thread's share of a third of the host's memory, and at most 4 GB.
+    /// Returns the default cache size per thread: a third of the host's memory, divided by the
+    /// number of cores, and at most 4 GB.
     #[must_use]
     pub fn default_memory() -> u64 {
         let read = |path: &str| {
@@ -97,7 +98,7 @@ impl Tracer {
         }
     }
 
-    /// Returns true if the current run has got a response from an earlier one.
+    /// Returns true if any response in the current run came from the cache.
     #[must_use]
     pub fn has_used_cache(&self) -> bool {
         self.cache.as_ref().is_some_and(|cache| cache.has_hit)
@@ -109,7 +110,7 @@ impl Tracer {
         self.cache.as_mut().map_or(Reuse::Exhausted, |cache| cache.end_run(&mut self.process))
     }
 
-    /// Begins another run, unless the tracer has other settings. Returns true if it has begun one.
+    /// Begins another run and returns true, if the tracer has a cache and the same `settings`.
     pub fn begin_run(&mut self, settings: &Settings) -> bool {
         let matches = |cache: &Cache| encode(settings).is_ok_and(|it| it == cache.settings);
         let has_begun = self.cache.as_ref().is_some_and(matches);

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// How long the tracer may take to answer a signal, or to exit once its pipes are broken.
 const ANSWER_SECONDS: i64 = 5;
-/// How long the tracer may take to continue a diagnosis, for which it reads a program's symbols.
+/// How long the tracer may pause while it writes a diagnosis. Reading a program's symbols is slow.
 const DIAGNOSIS_SECONDS: i64 = 60;
 /// How long the tracer may take to exit after SIGTERM, which includes saving the nodes' files.
 const EXIT_SECONDS: i64 = 60;

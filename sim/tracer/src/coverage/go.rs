@@ -10,7 +10,7 @@ use elf::section::SectionHeader;
 use std::ops::Range;
 
 const UNKNOWN_FORMAT: Problem = "squall cannot read the coverage format of this version of Go";
-/// The size of a `CovMetaBlob`, with which a package registers its metadata when it is initialised.
+/// The size of a `CovMetaBlob`, the record in which a package registers its metadata at startup.
 const REGISTRATION_SIZE: u64 = 64;
 const PACKAGES_MAX: u64 = 1 << 16;
 
@@ -24,9 +24,9 @@ pub(super) struct Counters {
 }
 
 struct Package {
-    /// The negative id that a package of the runtime has instead of its position.
+    /// A negative id. Counters of runtime packages use it instead of the package's position.
     fixed_id: i32,
-    /// For each function, the index of its file and the indices of its blocks there.
+    /// For each function, the index of its file and the range of its blocks within that file.
     functions: Vec<(usize, Range<usize>)>,
 }
 
@@ -36,7 +36,7 @@ struct Module {
 }
 
 impl Module {
-    /// Locates the fields `bss` to `ecovctrs` in `words`, by the known value of `noptrbss`.
+    /// Finds the `moduledata` fields `bss` to `ecovctrs` in `words`, by searching for `noptrbss`.
     fn find(words: &[u64], noptrbss: u64) -> Option<Module> {
         let fields = words.windows(6).find(|it| {
             it[2] == noptrbss && it[0] < it[1] && [it[2], it[4], it[5], it[3]].is_sorted()
@@ -53,7 +53,7 @@ impl Counters {
         let Some((module, variables)) = module.zip(elf.header(".noptrbss")) else {
             return if is_declared { Err(UNKNOWN_FORMAT) } else { Ok(None) };
         };
-        // The build information of older versions does not mention `-cover`.
+        // Older Go versions omit `-cover` from the build information, so also look for counters.
         let has_counters = || {
             let bytes = elf.read_at(module.sh_offset, module.sh_size).unwrap_or_default();
             let words = bytes.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word));
@@ -72,7 +72,7 @@ impl Counters {
         loaded: &Loaded<'_>,
         files: &mut Vec<CoveredFile>,
     ) -> Result<(), Problem> {
-        // Until the runtime starts, the module data may lack its relocations.
+        // Ignore a failure before the runtime starts: the module data may not be relocated yet.
         let has_started = |variables: Vec<u64>| variables.iter().any(|word| *word != 0);
         if self.mark_blocks(loaded, files).is_none()
             && loaded.read_section(&self.variables).is_some_and(has_started)
@@ -88,7 +88,7 @@ impl Counters {
         self.add_packages(loaded, &loaded.read_words(bss.start, bss.end - bss.start)?, files)?;
         let mut counters = Cursor(&loaded.read(counters.start, counters.end - counters.start)?);
         while let Some(count) = counters.u32() {
-            // A function writes the header of its counters when it is called.
+            // Skip zeros: a function writes the header of its counters only when it is called.
             if count == 0 {
                 continue;
             }
@@ -98,7 +98,7 @@ impl Counters {
                 1.. => Some(self.packages.get(id as usize - 1)?),
                 _ => self.packages.iter().find(|package| package.fixed_id == id),
             };
-            // The runtime runs before its packages are registered.
+            // The package may be unknown, because the runtime runs before it registers packages.
             let Some(package) = package else { continue };
             let (file, blocks) = package.functions.get(function)?;
             for block in &mut files[*file].blocks[blocks.clone()] {
@@ -181,7 +181,7 @@ fn parse_functions(
     Some(functions)
 }
 
-/// Returns the directory in which a package was compiled. `names` includes those of its files.
+/// Returns the directory in which a package was compiled. `names` includes its file names.
 fn find_directory<'a>(
     package: &str,
     names: &[String],

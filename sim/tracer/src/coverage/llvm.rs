@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 const UNKNOWN_FORMAT: Problem = "squall cannot read this version or variant of LLVM's counters";
 const COUNTERS: &str = "__llvm_prf_cnts";
-/// Versions 6 and 7 of the mapping, as they are stored.
+/// Versions 6 and 7 of the coverage mapping, which are stored as 5 and 6.
 const VERSIONS: RangeInclusive<u32> = 5..=6;
 /// The layouts of a `__llvm_prf_data` record, as (size, offset of the counter count). The first is
 /// for LLVM 18 and later, the second for older versions.
@@ -21,7 +21,8 @@ const RAW_PROFILE_MAGIC: &[u8] = b"\x81rforpl\xff";
 const GAP: u32 = 1 << 31;
 const EXPRESSION_DEPTH_MAX: u32 = 10_000;
 
-// The two low bits of a term. Its other bits are the index of a counter or of an expression.
+// A term is an encoded count. Its two low bits are one of these tags, and its other bits are the
+// index of a counter or of an expression.
 const ZERO: u32 = 0;
 const COUNTER: u32 = 1;
 const DIFFERENCE: u32 = 2;
@@ -42,7 +43,7 @@ pub(super) struct Counters {
 /// end of its counters.
 type Record = [u64; 4];
 
-/// The hash of a translation unit's list of files, and their indices in the binary's files.
+/// A translation unit: the hash of its file list, and its range in the binary's list of files.
 type Unit = (u64, Range<usize>);
 
 #[derive(Default)]
@@ -83,7 +84,7 @@ impl Counters {
         loaded: &Loaded<'_>,
         files: &mut [CoveredFile],
     ) -> Result<(), Problem> {
-        // The dynamic loader maps the code of a library before its data.
+        // The counters may not be mapped yet: the loader maps a library's code before its data.
         let address = self.section.sh_addr.wrapping_add(loaded.bias);
         if !loaded.mappings.iter().any(|it| it.is_writable && it.range.contains(&address)) {
             return Ok(());
@@ -203,7 +204,8 @@ fn parse_functions(
                 function.counters.push(start as usize..end as usize);
             }
         }
-        // A unit that does not use an inline function has a placeholder for it, with another hash.
+        // Skip placeholders. A translation unit emits one, with a different hash, for each inline
+        // function that it does not use.
         if !is_linked || !function.counters.is_empty() {
             let (_, unit) = units.iter().find(|(hash, _)| *hash == unit)?;
             function.parse(&mut mapping, unit, files)?;
@@ -220,7 +222,7 @@ impl Function {
         unit: &Range<usize>,
         files: &mut [CoveredFile],
     ) -> Option<()> {
-        // The function and each expansion of a macro in it have a list of regions.
+        // There is one list of regions for the function, and one for each macro expansion in it.
         let (mut lists, mut first_regions) = (Vec::new(), Vec::new());
         for _ in 0..mapping.varint()? {
             lists.push(unit.clone().nth(mapping.varint()? as usize)?);
@@ -236,7 +238,8 @@ impl Function {
                 mark_function(&mut files[file].blocks[first..]);
             }
         }
-        // An expansion has the count of its first region, which is in a later list.
+        // A macro expansion takes the count of its first region. That region is in a later list, so
+        // iterate backwards.
         for index in (0..self.regions.len()).rev() {
             let header = self.regions[index].term;
             if header & 7 == EXPANSION {

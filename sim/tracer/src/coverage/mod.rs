@@ -18,8 +18,8 @@ use std::os::unix::fs::MetadataExt;
 type Problem = &'static str;
 
 const SANCOV_SECTIONS: [&str; 3] = ["__sancov_cntrs", "__sancov_guards", "__sancov_bools"];
-/// gcov has no section. Its runtime is linked last, so this many bytes at the end of `.rodata`
-/// include its strings.
+/// gcov has no section of its own, so it is detected by a string in its runtime. That runtime is
+/// linked last, so only this many bytes at the end of `.rodata` are searched.
 const GCOV_TAIL_SIZE: u64 = 4096;
 
 /// The coverage of all nodes of a run.
@@ -189,7 +189,7 @@ fn has_gcov(elf: &Sections) -> bool {
     tail.is_some_and(|tail| find(&tail, b"GCOV_PREFIX_STRIP\0").is_some())
 }
 
-/// The unread rest of a table. Each method returns `None` if the table ends too early.
+/// The unread part of a table. Each method returns `None` if the table ends too early.
 struct Cursor<'a>(&'a [u8]);
 
 impl<'a> Cursor<'a> {

@@ -121,8 +121,8 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// Whether this is a writeback that was logged again, because it had not ended when its first
-    /// entry committed.
+    /// Whether this is a writeback that was logged again, because it was still in progress when its
+    /// first journal entry committed.
     pub(super) fn is_repeated_writeback(&self) -> bool {
         self.metadata.writeback().is_some_and(|writeback| writeback.before < self.sequence)
     }
@@ -141,10 +141,10 @@ pub(super) struct Write {
     pub(super) bytes: Vec<u8>,
     /// The size to which this part extended the file, if it did.
     pub(super) new_size: Option<u64>,
-    /// Whether these are the zeros with which a truncation or a hole clears part of a page. They
-    /// neither allocate a block nor extend the file.
+    /// Whether this write zeroes part of a page for a truncation or a punched hole. Such a write
+    /// neither allocates a block nor extends the file.
     pub(super) is_zeroing: bool,
-    /// Whether this stands for any number of stores to a mapping, rather than for one syscall.
+    /// Whether this write represents any number of stores to a mapping, rather than one syscall.
     pub(super) is_store: bool,
 }
 

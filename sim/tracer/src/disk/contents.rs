@@ -64,14 +64,14 @@ impl Disk {
         }
     }
 
-    /// Whether the latest append across a block boundary is unsynced, so that it can be cut there.
+    /// Whether the latest append across a block boundary is unsynced, so a power loss can tear it.
     pub(crate) fn has_append_across_blocks(&self) -> bool {
         let Some((id, page, sequence)) = self.last_crossing else { return false };
         let Some(file) = self.dirty.get(&id) else { return false };
         file.unsynced_before(page..page + 1, self.next).any(|write| write.sequence == sequence)
     }
 
-    /// Logs a truncation to at most the file's current size.
+    /// Logs a truncation. `size` must not exceed the file's current size.
     pub(crate) fn truncate(&mut self, id: InodeId, size: u64) {
         let Some(file) = self.cached_file(id) else { return };
         let old_size = std::mem::replace(&mut file.size, size);

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 
-/// How many lists of choices are tried for each state that may be listed. Different choices can
-/// lead to equal states.
+/// The number of attempts allowed per requested state. An attempt is one list of choices, and
+/// different lists can lead to the same state.
 const ATTEMPTS_PER_STATE: usize = 16;
 
 /// The states in which a crash could leave a node's files. Equal digests stand for equal names,
@@ -59,13 +59,14 @@ impl Disk {
 struct Attempt {
     digest: u64,
     choices: Vec<usize>,
-    /// The number of alternatives of each choice.
+    /// The number of alternatives at each choice.
     counts: Vec<usize>,
 }
 
 struct Survey<'a> {
     disk: &'a Disk,
-    /// The digests of the pages of the durable image, which all outcomes share, by address.
+    /// Cached digests of the durable image's pages, keyed by address. All outcomes share these
+    /// pages.
     page_digests: BTreeMap<*const Page, Option<u64>>,
     seen: BTreeSet<u64>,
     states: Vec<(u64, Vec<u64>)>,
@@ -126,9 +127,9 @@ impl Survey<'_> {
         false
     }
 
-    /// Adds random states. Most bugs need only one change to be lost or torn, so the attempts take
-    /// turns: one choice keeps nothing; one is random; one is random and the later ones keep
-    /// nothing; all are random. `choices` is the number of choices if everything is kept.
+    /// Adds random states. Most bugs need only one lost or torn change, so the attempts cycle
+    /// through four styles: lose one change; randomize one change; randomize one and lose all later
+    /// ones; randomize all. `choices` is the number of choices if everything is kept.
     fn sample(&mut self, limit: usize, choices: usize, random: &mut Random) {
         let mut below = |count: usize| random.below(count.max(1) as u64) as usize;
         let first_loss = below(choices);

@@ -105,7 +105,7 @@ fn discard(pages: &mut Pages, metadata: &Metadata, before: Sequence) {
         for write in writes.iter_mut().filter(|write| write.sequence < before) {
             match metadata {
                 Metadata::Truncate(_, size) => write.clip(*size),
-                // A hole keeps the size to which the write has extended the file.
+                // A hole clears the data, but does not undo the write's extension of the file.
                 _ => write.bytes.clear(),
             }
         }

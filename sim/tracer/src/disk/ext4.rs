@@ -13,7 +13,7 @@ use std::ops::Range;
 /// The interval at which ext4 commits its journal, in nanoseconds: the default of the `commit`
 /// mount option.
 pub(super) const JOURNAL_INTERVAL: u64 = 5_000_000_000;
-/// The longest duration of writeback that nobody waits for, in nanoseconds.
+/// The maximum duration of asynchronous writeback, in nanoseconds.
 const WRITEBACK_TIME: u64 = 100_000_000;
 
 impl Disk {
@@ -148,8 +148,8 @@ impl Disk {
     fn is_delayed(&self, id: InodeId, write: &Write) -> bool {
         let page = write.page();
         let mut has_block = false;
-        // A file that is rewritten in a loop has many changes, but none before the last truncation
-        // matters.
+        // Scan backwards, and stop at the last change that freed the page. Earlier changes do not
+        // matter, and a file that is rewritten in a loop has many.
         for Change { sequence, metadata, .. } in self.changes_involving(id, self.next).rev() {
             match metadata {
                 Metadata::Extend { reserved, .. } => has_block |= reserved.contains(&page),

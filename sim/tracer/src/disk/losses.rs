@@ -110,7 +110,7 @@ impl Disk {
     }
 }
 
-/// An index of a [`FileOutcome`].
+/// A lookup table of the data that survived in a [`FileOutcome`].
 struct Survivors {
     size: u64,
     /// The offset at which the surviving data ends, by write and sector.
@@ -150,7 +150,7 @@ impl Survivors {
             }
         }
         if !has_loss {
-            // After a failed sync, one call can have parts that are not adjacent.
+            // Return one range. After a failed sync, the parts of one call may not be adjacent.
             let start = ranges.iter().map(|range| range.start).min();
             let end = ranges.iter().map(|range| range.end).max();
             return start.zip(end).map(|(start, end)| start..end).into_iter().collect();

@@ -1,4 +1,4 @@
-//! Follows the attempts of each call across nodes and reboots, and decides about retries.
+//! Tracks the attempts of each call across nodes and reboots, and decides whether to retry.
 //!
 //! Invariants: only an idempotent call reaches programs more than once, always with the same
 //! arguments. A call fails only if none of its attempts can take effect.
@@ -15,7 +15,7 @@ use squall::prelude::*;
 use squall::sorted::VecMap;
 use std::collections::BTreeMap;
 
-/// How many attempts of an idempotent call may have unclear results.
+/// An idempotent call is not retried once this many of its attempts may have taken effect.
 pub(super) const MAX_ATTEMPTS: u32 = 3;
 
 /// What a node does with a client's request.
@@ -28,18 +28,18 @@ pub(crate) enum Attempt {
 
 #[derive(Default)]
 pub(super) struct Journal {
-    /// The calls that have reached a node, in that order.
+    /// The calls that have reached a node, in order of arrival.
     pub(super) records: Vec<Record>,
     by_request: BTreeMap<(Process, u64), usize>,
     successes: VecMap<String, Vec<usize>>,
-    /// Whether the history was passed to a final check, after which late requests are refused.
+    /// Whether a final check has received the history. New workload requests are then refused.
     is_closed: bool,
 }
 
 pub(super) struct Record {
     process: Process,
     pub(super) call: Call,
-    /// The values of the `result` arguments.
+    /// The values of the arguments that come from the results of earlier calls.
     pub(super) inputs: Args,
     /// The ids of the calls that `inputs` come from.
     pub(super) sources: Vec<u64>,
@@ -222,7 +222,7 @@ impl DeclaredWorkload {
         results.any(|result| !result.is_empty())
     }
 
-    /// Returns the history as JSON, and refuses the workload's requests that have yet to arrive.
+    /// Returns the history as JSON. Workload requests that arrive after this call are refused.
     pub(crate) fn take_history(&self) -> String {
         let mut journal = self.journal.borrow_mut();
         journal.is_closed = true;

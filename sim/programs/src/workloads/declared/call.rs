@@ -12,7 +12,7 @@ use squall::prelude::Request;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
-/// The arguments of a call as they are sent, including those of its model.
+/// The arguments that are sent with a call, including those of its model operation.
 pub(crate) type Args = Map<String, Value>;
 
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ pub(super) enum Arg {
     Value(Value),
     /// A text of this many bytes.
     Size(u32),
-    /// The result of the call `id`, or if it has none, the latest result of the operation `of`.
+    /// The result of the call `id`. If it has no result, the latest result of the operation `of`.
     Result {
         of: String,
         id: u64,

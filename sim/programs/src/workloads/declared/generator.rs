@@ -14,7 +14,7 @@ use squall::prelude::*;
 
 /// The smallest id of a final read or a recovery probe. It fits in an `i32`.
 pub(super) const FIRST_FINAL_ID: u64 = 1_000_000_000;
-/// The spacing of one call's `unique` arguments. It exceeds every call id, to avoid collisions.
+/// The gap between one call's `unique` values. It exceeds every call id, so values never collide.
 const UNIQUE_STEP: u64 = 10_000_000_000;
 /// One in this many idempotent calls is sent twice.
 const TWICE_ODDS: u64 = 4;
@@ -37,7 +37,7 @@ fn draw_model_operation(generator: Option<&Generator>, draft: Draft, keys: u32) 
     Operation::Service(Service::generate(kind, &mut source))
 }
 
-/// Returns a number up to `max`, with each number of bits equally likely.
+/// Returns a number up to `max`, with each bit length equally likely.
 fn draw_log_uniform(random: &mut Stream, max: u64) -> u64 {
     let bits = random.below(u64::from(u64::BITS - max.leading_zeros()) + 1);
     let Some(shift) = bits.checked_sub(1) else { return 0 };
@@ -69,7 +69,7 @@ impl DeclaredWorkload {
         let Some(model) = &declaration.model else { return call };
         let examples = model_operations(self.workload);
         let mut kinds = (0..examples.len()).filter(|it| model_name(&examples[*it]) == *model);
-        // `txn` names two kinds, of which the first only reads.
+        // `txn` matches two kinds: first the read-only transaction, then the writing one.
         let kind = if random.below(5) == 0 { kinds.next() } else { kinds.next_back() };
         let draft = Draft { kind: kind.expect("`model` has been validated"), ..draft };
         let mut operation = draw_model_operation(self.generator.as_ref(), draft, self.keys);
@@ -81,7 +81,8 @@ impl DeclaredWorkload {
         Call { model: Some(operation), ..call }
     }
 
-    /// Returns the call for a final read, or a recovery probe that resembles `operation`.
+    /// Returns the call that performs `operation` as a final read. If `operation` is already a
+    /// call, returns a similar call to use as a recovery probe.
     pub(crate) fn generate_final(&self, operation: Operation, client: u32, index: usize) -> Call {
         let number = FIRST_FINAL_ID / 1000 + index as u64;
         let value =
@@ -97,7 +98,7 @@ impl DeclaredWorkload {
             }
             Some(call) => {
                 let model = match operation.modelled() {
-                    // The same transfer could fail again and again for lack of money.
+                    // Draw a new transfer: the old one could keep failing for lack of money.
                     Operation::Bank(_) if operation.writes() => {
                         draw_model_operation(self.generator.as_ref(), Draft { kind: 1, ..draft }, 1)
                     }
@@ -147,14 +148,14 @@ impl DeclaredWorkload {
         Call { name, id, model: None, args, twice: false, reads_back: None }
     }
 
-    /// Returns the sizes of an operation in this run: only small ones, only large ones or all.
+    /// Picks an operation's size range for this run: the lower part, the upper part or all.
     fn narrow_sizes(&self, name: &str, low: i64, high: i64) -> (i64, i64) {
         let mut random = Stream::named(self.seed, StreamKind::Vary, &format!("sizes of {name}"));
         let limit = draw_integer(&mut random, low, high);
         [(low, limit), (limit, high), (low, high)][random.below(3) as usize]
     }
 
-    /// Returns the id of a successful call, more often a recent one, or 0 if there is none.
+    /// Picks a successful call of `name`, favouring recent ones. Returns its id, or 0 if none.
     fn draw_source(&self, name: &str, random: &mut Stream) -> u64 {
         let journal = self.journal.borrow();
         let Some(oldest) = journal.successes(name).len().checked_sub(1) else { return 0 };

@@ -14,7 +14,7 @@ pub(super) fn is_name(text: &str) -> bool {
         && text.chars().all(|it| it.is_ascii_alphanumeric() || "_-".contains(it))
 }
 
-/// Replaces each `{NAME}`. `{brace}` is an opening brace, and other braces are left alone.
+/// Replaces each `{NAME}` with its value, and `{brace}` with `{`. Other braces are left alone.
 pub(super) fn expand(template: &str, value_of: &mut dyn FnMut(&str) -> String) -> String {
     let mut parts = template.split('{');
     let mut text = parts.next().unwrap_or_default().to_string();
@@ -107,7 +107,7 @@ impl DeclaredWorkload {
         format!("{text}\r\n{body}").into_bytes()
     }
 
-    /// Returns true if an argument points into the result of the operation `name`.
+    /// Returns true if any declared argument uses a field of the result of the operation `name`.
     fn needs_field_of(&self, name: &str) -> bool {
         let arguments = self.declarations.values().flat_map(|it| it.args.values());
         arguments
@@ -141,7 +141,7 @@ impl DeclaredWorkload {
     }
 }
 
-/// Decodes a result for the call's model. `is_selected` means that the key `result` extracted it.
+/// Decodes `value` for the call's model. `is_selected` is true if the `result` setting picked it.
 pub(super) fn decode_value(call: &Call, value: Value, is_selected: bool) -> Outcome<Answer> {
     let ok = match &call.model {
         None => Value::Null,
@@ -153,7 +153,7 @@ pub(super) fn decode_value(call: &Call, value: Value, is_selected: bool) -> Outc
     call.decode(value, &ok).map_or_else(Outcome::Malformed, Outcome::Done)
 }
 
-/// Returns false if a successful status is all that the model needs to know.
+/// Returns true if the model needs data from the response, and not just a successful status.
 fn returns_data(model: &Operation) -> bool {
     matches!(model_name(model).as_str(), "read" | "dequeue" | "append" | "generate" | "txn")
 }
@@ -168,7 +168,8 @@ fn empty_result(model: &Operation) -> Value {
     }
 }
 
-/// Follows a JSON pointer in which `*` is every item of a list. Go encodes an empty list as null.
+/// Follows a JSON pointer, where `*` selects every item of a list. Null counts as an empty list,
+/// because Go encodes empty lists that way.
 fn select(value: &Value, pointer: &str) -> Option<Value> {
     let Some((list, rest)) = pointer.split_once("/*") else {
         return value.pointer(pointer).cloned();

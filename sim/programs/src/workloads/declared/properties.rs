@@ -82,7 +82,7 @@ impl DeclaredWorkload {
         let find =
             |id| entries.iter().position(|it| it.operation.call().is_some_and(|it| it.id == id));
         let declaration = &self.declarations[&call.name];
-        // A whole response can differ between attempts, for example by a timestamp or a count.
+        // Do not compare whole responses: a timestamp or a count can differ between attempts.
         let has_stable_result = !declaration.has_request() || declaration.result.is_some();
         let (reason, problem, cause) = if let Some(element) = result.duplicate {
             let add = Operation::Set(GrowingSetOp::Add(element));

@@ -59,7 +59,7 @@ pub(crate) fn apply_defaults(document: &Document, scenario: &mut Scenario, confi
     }
 }
 
-/// Returns an example of the model's operation that a declaration names.
+/// Returns an example of the operation that `declaration.model` names.
 fn example(declaration: &Declaration, config: &Config) -> Option<Operation> {
     let name = declaration.model.as_ref()?;
     model_operations(config.workload).into_iter().find(|it| model_name(it) == *name)
@@ -191,7 +191,7 @@ impl Validator<'_> {
         self.validate_built_in()
     }
 
-    /// Validates an operation without a request of its own.
+    /// Validates an operation without `http` or `command`, which uses the client's default request.
     fn validate_built_in(&self) -> Result<(), InvalidSetting> {
         let Some(client) = client::for_kind(self.config.client) else { return Ok(()) };
         let Declaration { model, args, idempotent, .. } = self.declaration;

@@ -11,8 +11,8 @@ use std::path::Path;
 const KEY: [&str; 2] = ["config", "operations_from"];
 const MARKER: &str = "squall:operation ";
 
-/// Calls `load` with a document that also has the operations of `config.operations_from`. An error
-/// in one of those points to its comment.
+/// Adds the operations from the file `config.operations_from` to `document`, then calls `load`. An
+/// error in such an operation is reported at the source comment that declares it.
 pub(crate) fn with_source_operations<T>(
     document: &Document,
     load: impl Fn(&Document) -> Result<T, ScenarioError>,

@@ -18,7 +18,7 @@ pub(super) const MIN_CLIENTS: u32 = 2;
 const HEAVY_INTERVAL: u64 = 8;
 /// The number of operations in a run with heavy load, which bounds its cost.
 const HEAVY_OPERATIONS: u64 = 1000;
-/// An unchecked operation is left out of one in this many runs.
+/// An operation with neither `model` nor `read_back` is omitted from one in this many runs.
 const OMISSION_ODDS: u64 = 3;
 
 pub(crate) struct Variation;
@@ -48,7 +48,7 @@ impl DeclaredOperations for Variation {
         let mut record = |key: &str, value: String| varied.push((key.to_string(), value));
         let (workload, clients) = (&mut scenario.workload, &mut scenario.cluster.clients);
         let has_open_pace = is_open("workload.pace") && workload.arrivals == Arrivals::Closed;
-        // A heavy workload ends early, so listed faults, phases and measures would miss it.
+        // A heavy workload ends early, so avoid it if the scenario has faults, phases or measures.
         let is_heavy = seed % HEAVY_INTERVAL == HEAVY_INTERVAL - 1
             && has_open_pace
             && ["faults", "workload.phases", "measures"].into_iter().all(is_open);
@@ -110,8 +110,8 @@ fn has_keys(declaration: &Declaration, config: &Value) -> bool {
         || declaration.args.values().any(|argument| matches!(argument, Argument::Key))
 }
 
-/// Draws a subset of the operations with their weights. It has all operations that are checked,
-/// and those whose results it needs.
+/// Picks a random subset of the operations, with weights. The subset includes every operation with
+/// `model` or `read_back`, and every operation whose result another member needs.
 fn draw_mix(declarations: &Declarations, seed: u64) -> BTreeMap<String, u32> {
     let stream = |key: String| Stream::named(seed, StreamKind::Vary, &key);
     let is_checked = |it: &Declaration| it.model.is_some() || it.read_back.is_some();

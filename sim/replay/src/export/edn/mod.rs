@@ -116,8 +116,8 @@ impl EncodedHistory {
     }
 }
 
-/// Replaces declared operations by those of their model, and omits the others. Returns `None` if
-/// no declared operation has a model.
+/// Replaces each declared operation with its model operation, and drops those without a model.
+/// Returns `None` if no declared operation has a model.
 fn extract_model_operations(history: &History<Value, Value>) -> Option<History<Value, Value>> {
     let mut operations = Vec::new();
     for entry in &history.operations {

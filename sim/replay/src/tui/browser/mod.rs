@@ -41,7 +41,7 @@ pub struct Browser<'a> {
     recent: Vec<((Failure, PathBuf), Box<PreparedRun>)>,
     /// Whether the user is waiting to replay the run that is being loaded.
     pub(crate) is_opening: bool,
-    /// The first visible line of the preview. Rendering limits it.
+    /// The first visible line of the preview. Rendering clamps this value.
     pub(crate) scroll: Cell<usize>,
     pub(crate) command: Option<Subcommand>,
     /// The path of the baseline, while it is being typed.
@@ -50,7 +50,7 @@ pub struct Browser<'a> {
     session: Option<Session<'static>>,
 }
 
-/// A run with its default rows.
+/// A loaded run, and the events that have rows under the default filter.
 pub(crate) type PreparedRun = (LoadedRepro, Vec<EventId>);
 
 pub(crate) enum Preview {
@@ -167,7 +167,7 @@ impl<'a> Browser<'a> {
             arguments.extend(self.backend.run_flags());
         }
         if name == "shrink" {
-            // An older sweep lacks the directory. `shrink` reports it if it cannot be created.
+            // Older sweeps lack this directory. If creating it fails, `shrink` reports the error.
             let _ = failure.small_path.parent().map(std::fs::create_dir_all);
             arguments.push(format!("--out={}", failure.small_path.display()));
         }
@@ -193,7 +193,7 @@ impl<'a> Browser<'a> {
         }
     }
 
-    /// Follows a running sweep, and keeps the selection. Returns true if it has read the directory.
+    /// Rereads a running sweep's directory, keeping the selection. Returns true after each read.
     fn poll_sweep(&mut self) -> bool {
         if self.sweep.is_running && self.refresh.is_none() {
             let dir = self.sweep.dir.clone();
@@ -284,7 +284,7 @@ impl App<'static> for Browser<'_> {
         let mut is_stale = self.poll_sweep();
         if let Some(command) = self.command.as_mut().filter(|command| command.is_running()) {
             command.poll(timeout);
-            // Shrinking again rewrites a repro under the same name.
+            // Drop cached previews of shrunk repros, because `shrink` may overwrite those files.
             self.previewed.take_if(|(it, path)| !command.is_running() && it.small_path == *path);
             self.recent.retain(|((it, path), _)| it.small_path != *path);
             is_stale = true;

@@ -52,7 +52,7 @@ impl Subcommand {
         }
     }
 
-    /// Sends SIGTERM, on which `shrink` still writes its best result.
+    /// Sends SIGTERM. `shrink` handles it by writing its best result so far.
     pub(crate) fn stop(&self) {
         if self.is_running() {
             let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);

@@ -26,7 +26,7 @@ pub struct SweepListing {
 pub(crate) struct Group {
     /// The group's own finding, followed by its variants.
     pub(crate) findings: Vec<Finding>,
-    /// The number of all runs of the group's scenario.
+    /// The total number of runs of the group's scenario.
     scenario_runs: u64,
     pub(crate) common: Vec<CommonTrait>,
     /// The repros of `findings`, followed by the original, unshrunk runs.
@@ -159,7 +159,8 @@ impl SweepListing {
         })
     }
 
-    /// Names the other groups in which seeds of `group` fail. A run continues after an assertion.
+    /// Lists the other groups that share seeds with `group`. A seed can be in several groups,
+    /// because a run continues after a failed assertion.
     pub(crate) fn describe_overlaps(&self, group: &Group) -> Vec<String> {
         let (own, mut lines) = (&group.findings[0], Vec::new());
         for (number, other) in (1..).zip(&self.groups) {

@@ -90,7 +90,7 @@ fn draw_preview(
     canvas.draw_rows(area, &rows[browser.scroll.get()..]);
 }
 
-/// Breaks a line at any character, so that paths and columns stay whole.
+/// Wraps a line at exactly `width` characters, so that no text or column spacing is lost.
 fn break_line(line: &str, width: usize, tone: TextStyle) -> Vec<Row> {
     let characters: Vec<char> = to_single_line(line).chars().collect();
     characters.chunks(width).map(|part| vec![(part.iter().collect(), tone)]).collect()
@@ -155,7 +155,7 @@ fn story_rows(recording: &Recording, width: usize) -> Vec<Row> {
         let front = format!("{mark}{:>9} {:<places$} ", event.at.to_string(), place(event));
         let room = width.saturating_sub(front.chars().count());
         let (text, role) = (recording.describe_row(event), recording.new_role(event));
-        // The lost writes of a crash, and requests that end together, rarely fit on one line.
+        // Wrap a crash's lost writes and a batch of requests, which rarely fit on one line.
         let is_list = event.kind == EventKind::Crash || recording.request_count(event.id) > 1;
         let lines = if is_list && role.is_none() {
             wrap_words(&truncate_end(&text, room * 5 / 2), room)

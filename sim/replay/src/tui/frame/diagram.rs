@@ -15,7 +15,7 @@ use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::EventId;
 use squall_explore::text::{truncate_end, truncate_middle};
 
-/// A frame computes the causal order only of the events that are at most this far from the cursor.
+/// A frame computes the causal order only within this many events of the cursor.
 const CONE_RADIUS: u64 = 100_000;
 
 enum DiagramLine {
@@ -211,7 +211,7 @@ pub(super) fn fit_row(
     role: Option<&str>,
     width: usize,
 ) -> String {
-    // In the row of a program, an arrow leads to a response.
+    // Avoid the arrow for real programs: in their rows, it already marks a response.
     let becomes = if recording.has_programs() { " · now" } else { "  →" };
     let role = role.map(|role| format!("{becomes} {role}")).unwrap_or_default();
     let room = width.saturating_sub(role.chars().count());

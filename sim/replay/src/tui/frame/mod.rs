@@ -64,7 +64,7 @@ pub(crate) fn render_scene(scene: &RenderContext<'_>, size: (u16, u16), theme: T
     })
 }
 
-/// Calls `draw` on an empty screen, unless that is too small.
+/// Calls `draw` on an empty screen, unless the screen is too small.
 fn render_screen(
     (width, height): (u16, u16),
     theme: Theme,

@@ -209,12 +209,12 @@ struct FieldDiff {
     sign: char,
     name: String,
     text: String,
-    /// The new value of a changed field, whose old one is `text`.
+    /// The new value, if the field has changed. `text` then holds the old value.
     new: Option<String>,
 }
 
 impl FieldDiff {
-    /// A change that is too long for one row continues with the new value on further rows.
+    /// Formats the field. If a change does not fit in one row, the new value goes on further rows.
     fn to_rows(&self, focus: Option<&str>, width: usize) -> Vec<Row> {
         let tone = match self.sign {
             '+' => TextStyle::Added,

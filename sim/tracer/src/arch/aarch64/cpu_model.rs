@@ -5,7 +5,7 @@ use crate::arch::Call;
 use crate::error::Error;
 use crate::ptrace::{Failure, Tracee};
 
-/// The names of the features, by their bits in `AT_HWCAP`. A dash stands for a hidden one.
+/// The feature names, in the order of their bits in `AT_HWCAP`. A dash marks a hidden feature.
 const FEATURES: &str = "fp asimd - aes pmull sha1 sha2 crc32 atomics fphp asimdhp - asimdrdm - - \
                         lrcpc dcpop - - - asimddp";
 const AT_HWCAP3: u64 = 29;

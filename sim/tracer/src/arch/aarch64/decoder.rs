@@ -12,7 +12,7 @@ const BR_X17: u32 = 0xd61f_0220;
 pub(super) enum Kind {
     LoadExclusive,
     StoreExclusive,
-    /// A read-modify-write of the Large System Extensions.
+    /// An atomic read-modify-write from the Large System Extensions (LSE).
     Atomic,
     /// A load-acquire or a store-release.
     Ordered,
@@ -43,16 +43,16 @@ pub(super) fn decode(word: u32) -> Kind {
     let is = |mask: u32, value: u32| word & mask == value;
     match word {
         0xd503_203f | 0xd503_205f | 0xd503_3fdf => Kind::SpinHint,
-        // `ldar` and `stlr`, and then `ldapr`.
+        // The masks match, in order: `ldar` and `stlr`; `ldapr`.
         _ if is(0x3fa0_0000, 0x0880_0000) || is(0x3fff_fc00, 0x38bf_c000) => Kind::Ordered,
-        // `cas` and `casp`, and then `swp` and the family of `ldadd`.
+        // The masks match, in order: `cas`; `casp`; `swp` and the `ldadd` family.
         _ if is(0x3fa0_0000, 0x08a0_0000) || is(0xbfa0_0000, 0x0820_0000) => Kind::Atomic,
         _ if is(0x3f20_0c00, 0x3820_0000) => Kind::Atomic,
         _ if is(0x3fc0_0000, 0x0840_0000) => Kind::LoadExclusive,
         _ if is(0x3fc0_0000, 0x0800_0000) => Kind::StoreExclusive,
         _ if is(0xfc00_0000, 0x9400_0000) => Kind::Call(4 * field(word, 0, 26)),
         _ if is(0xfc00_0000, 0x1400_0000) => Kind::Jump(4 * field(word, 0, 26)),
-        // `b.cond`, then `cbz` and `cbnz`, and then `tbz` and `tbnz`.
+        // The masks match, in order: `b.cond`; `cbz` and `cbnz`; `tbz` and `tbnz`.
         _ if is(0xff00_0000, 0x5400_0000) => Kind::Branch(4 * field(word, 5, 19)),
         _ if is(0x7e00_0000, 0x3400_0000) => Kind::Branch(4 * field(word, 5, 19)),
         _ if is(0x7e00_0000, 0x3600_0000) => Kind::Branch(4 * field(word, 5, 14)),
@@ -63,8 +63,8 @@ pub(super) fn decode(word: u32) -> Kind {
     }
 }
 
-/// Returns the atomic instructions, spin hints, calls and jumps in the `code` at `start`, or `None`
-/// if it has data other than the constants that it loads.
+/// Returns the atomic instructions, spin hints, calls and jumps in `code`, located at `start`.
+/// Returns `None` if `code` contains data other than its literal pools.
 pub(crate) fn decode_operations(code: &[u8], start: u64) -> Option<Vec<Operation>> {
     let words: Vec<u32> = words(code).collect();
     let (mut operations, mut literals) = (Vec::new(), Vec::new());
@@ -99,8 +99,8 @@ pub(crate) fn decode_operations(code: &[u8], start: u64) -> Option<Vec<Operation
     Some(operations)
 }
 
-/// Decodes `adrp`, an optional `add`, and `ldr` or `ldp`. Returns the address and the number of the
-/// loaded words.
+/// Decodes `adrp`, an optional `add`, and `ldr` or `ldp`. Returns the address that they load from,
+/// and how many words they load.
 fn decode_global_load(words: &[u32], address: u64) -> Option<(u64, u64)> {
     let adrp = *words.first().filter(|word| *word & 0x9f00_0000 == 0x9000_0000)?;
     let pages = field(adrp, 5, 19) << 2 | i64::from(adrp >> 29 & 3);

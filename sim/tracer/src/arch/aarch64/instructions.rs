@@ -1,4 +1,4 @@
-//! Emulates reads of the counter, and decides where a thread can stop.
+//! Emulates reads of the timer counter (`CNTVCT_EL0`), and decides where a thread can stop.
 //!
 //! Any stop between a load-exclusive and its store-exclusive (LL/SC) makes the store fail. So does
 //! an interrupt of the host, and the retries must not be visible. A whole sequence with its retry
@@ -16,23 +16,23 @@ pub(crate) type CodeUnit = [u8; 4];
 pub(crate) const BREAKPOINT: CodeUnit = 0xd420_0000_u32.to_le_bytes();
 /// The `si_code` of a breakpoint's SIGTRAP.
 pub(crate) const BREAKPOINT_CODE: i32 = libc::TRAP_BRKPT;
-/// The `si_code` after a single step, and after one over a syscall.
+/// The `si_code` values after a single step: over an ordinary instruction, and over a syscall.
 pub(crate) const STEP_CODES: [i32; 2] = [libc::TRAP_TRACE, libc::SI_USER];
 /// The length of the longest LL/SC sequence that is recognised.
 pub(crate) const CODE_BYTES: usize = 128;
-/// The counter runs at 25 MHz, where Go's short delay loops do not read it.
+/// The counter runs at 25 MHz. At that frequency, Go's short delay loops do not read it.
 const NANOS_PER_TICK: u64 = 40;
 
 /// Returns the code that makes a function of the vDSO jump to `target`, if that is within reach.
 pub(crate) fn encode_jump(function: Range<u64>, target: u64) -> Option<Vec<u8>> {
-    // A function that needs a landing pad has room for one.
+    // Start with a landing pad if there is room. A one-instruction function does not need one.
     let mut code = if function.end - function.start > 4 { vec![BTI_C] } else { Vec::new() };
     let distance = target.wrapping_sub(function.start) as i64 / 4 - code.len() as i64;
     code.push(0x1400_0000 | distance as u32 & 0x03ff_ffff);
     (distance.abs() < 1 << 25).then(|| bytemuck::cast_slice(&code).to_vec())
 }
 
-/// The rest of an LL/SC sequence.
+/// The part of an LL/SC sequence from a given instruction to its end.
 struct Sequence {
     /// The offsets at which execution leaves the sequence.
     exits: Vec<i64>,

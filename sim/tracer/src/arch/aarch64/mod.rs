@@ -17,16 +17,18 @@ use frames::{PC, SP};
 pub(crate) const SYSCALL_INSTRUCTION: CodeUnit = 0xd400_0001_u32.to_le_bytes();
 pub(crate) const SECCOMP_ARCH: seccompiler::TargetArch = seccompiler::TargetArch::aarch64;
 pub(crate) const SYSCALL_COLUMN: usize = 1;
-/// A syscall's result overwrites its first argument. The kernel restarts a syscall with a copy from
-/// the last syscall that it has executed, which may be an injected one.
+/// A syscall's result overwrites its first argument, so the kernel restarts it with a saved copy.
+/// That copy comes from the last syscall executed, which may be one that the tracer injected.
 pub(crate) const RESTARTS_WITH_SAVED_ARGUMENT: bool = true;
 pub(crate) const ELF_MACHINE: u16 = elf::abi::EM_AARCH64;
 pub(crate) const CORE_REGISTER_SETS: [u64; 2] = [elf::abi::NT_PRFPREG, elf::abi::NT_ARM_TLS];
-/// A copy of a thread would lack that argument, and x7, which a syscall-exit-stop hides.
+/// A snapshot of a thread would lack the first argument that the kernel saves for a restart. It
+/// would also lack x7, which is hidden at a syscall-exit-stop.
 pub(crate) const HAS_SNAPSHOTS: bool = false;
 pub(crate) const VECTOR_REGISTER_SET: u64 = elf::abi::NT_PRFPREG;
 pub(crate) const EPOLL_PADDING: usize = 4;
-/// Redis tests for a bug of old Arm kernels, and exits unless a page has this state after a `fork`.
+/// The `smaps` field that counts resident pages. Redis tests for a bug in old Arm kernels, and
+/// exits unless a page is `Shared_Dirty` after a `fork`.
 pub(crate) const RESIDENT_PAGES_KEY: &str = "Shared_Dirty:";
 const NT_ARM_SYSTEM_CALL: u64 = 0x404;
 /// The register from which `svc` takes the syscall's number.
@@ -54,8 +56,8 @@ impl Tracee {
     }
 }
 
-/// x0 to x30, sp, pc and pstate, and then a new number for the current syscall, which the kernel
-/// keeps in a register set of its own.
+/// The array holds x0 to x30, sp, pc and pstate. The second field is a new number for the current
+/// syscall, if any; the kernel keeps that number in a separate register set.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Registers(pub(crate) [u64; 34], Option<i32>);
 

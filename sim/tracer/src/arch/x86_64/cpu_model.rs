@@ -23,8 +23,8 @@ const INVARIANT_TSC: u32 = 1 << 8;
 const XSAVE_LEAF: u32 = 0xd;
 const AT_MINSIGSTKSZ: u64 = 51;
 
-/// The entries of the auxiliary vector that describe the processor. The signal stack is large
-/// enough for a host with AVX-512.
+/// The auxiliary vector entries that describe the processor. `AT_MINSIGSTKSZ` is large enough for a
+/// host with AVX-512.
 pub(crate) fn auxiliary_values() -> [(u64, u64); 3] {
     [(libc::AT_HWCAP, LEAF_1_EDX as u64), (libc::AT_HWCAP2, 0), (AT_MINSIGSTKSZ, 3632)]
 }
@@ -70,7 +70,7 @@ pub(super) fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
             bytemuck::bytes_of_mut(&mut brand)[..BRAND.len()].copy_from_slice(BRAND);
             brand[(leaf - 0x8000_0002) as usize]
         }
-        // The L2 cache of leaf 4, and the address sizes of `/proc/cpuinfo`.
+        // These values match the L2 cache in leaf 4 and the address sizes in `/proc/cpuinfo`.
         (0x8000_0006, _) => [0, 0, 0x0400_8040, 0],
         (0x8000_0007, _) => [0, 0, 0, INVARIANT_TSC],
         (0x8000_0008, _) => [48 << 8 | 46, 0, 0, 0],

@@ -14,7 +14,7 @@ pub(crate) fn decode_operations(code: &[u8], start: u64) -> Option<Vec<Operation
         let next = instruction.next_ip();
         match instruction.mnemonic() {
             Mnemonic::INVALID => return None,
-            // A stub of the PLT begins at the landing pad before its jump.
+            // Count a landing pad as part of the next instruction, because a PLT stub starts at it.
             Mnemonic::Endbr64 => continue,
             _ => {}
         }

@@ -6,7 +6,7 @@ use libc::{R8, R9, R10, R11, R12, R13, R14, R15, RAX, RBP, RBX, RCX, RDI, RDX, R
 pub(crate) const FP: usize = 6;
 pub(crate) const SP: usize = 7;
 pub(crate) const PC: usize = 16;
-/// The register in which a call leaves its return address, if that is not pushed.
+/// The link register. x86-64 has none, because a call pushes its return address.
 pub(crate) const LINK: Option<usize> = None;
 
 /// For each DWARF register, its index in `Registers`.

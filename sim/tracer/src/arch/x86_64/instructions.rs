@@ -15,7 +15,7 @@ const INT3: u8 = 0xcc;
 pub(crate) const BREAKPOINT: CodeUnit = [INT3];
 /// The `si_code` of a breakpoint's SIGTRAP.
 pub(crate) const BREAKPOINT_CODE: i32 = libc::SI_KERNEL;
-/// The `si_code` after a single step, and after one over a syscall.
+/// The `si_code` values after a single step: over an ordinary instruction, and over a syscall.
 pub(crate) const STEP_CODES: [i32; 2] = [libc::TRAP_TRACE, libc::TRAP_BRKPT];
 /// The number of bytes that the functions of this module examine.
 pub(crate) const CODE_BYTES: usize = 5;

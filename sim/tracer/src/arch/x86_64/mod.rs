@@ -19,7 +19,7 @@ pub(crate) const SECCOMP_ARCH: seccompiler::TargetArch = seccompiler::TargetArch
 pub(crate) const SYSCALL_COLUMN: usize = 0;
 pub(crate) const RESTARTS_WITH_SAVED_ARGUMENT: bool = false;
 pub(crate) const ELF_MACHINE: u16 = elf::abi::EM_X86_64;
-/// The register sets in a core, besides the general registers.
+/// The register sets in a core file, besides the general registers.
 pub(crate) const CORE_REGISTER_SETS: [u64; 1] = [elf::abi::NT_PRFPREG];
 pub(crate) const HAS_SNAPSHOTS: bool = true;
 /// `NT_X86_XSTATE`.
