@@ -1,5 +1,5 @@
-//! Shows the only node of the kind `etcd2` as `etcd2`. Its full name `etcd21` seeds its random
-//! streams and is stored in files, so only finished text for people is changed.
+//! Shortens node names for display: if the kind `etcd2` has one node, `etcd21` becomes `etcd2`.
+//! Only final output is rewritten, since the full name seeds random streams and is stored in files.
 
 use squall_engine::scenario::Roster;
 use squall_engine::scenario::tables::Cluster;
@@ -10,7 +10,7 @@ use std::borrow::Cow;
 pub struct ShortNames(Vec<(String, String)>);
 
 impl ShortNames {
-    /// Adds the nodes of a cluster that have a short name.
+    /// Registers each node of `cluster` that has a short name.
     pub fn add(&mut self, cluster: &Cluster) {
         let roster = Roster::new(cluster, &[]);
         for kind in roster.kinds() {

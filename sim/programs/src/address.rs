@@ -1,6 +1,6 @@
 //! Assigns IP addresses and connection ids. The first node is 10.0.0.1, and the first client is
 //! 10.1.0.1. When the first node gets new addresses, they are 10.2.0.1, 10.3.0.1 and so on. A node
-//! with the key `address` always has that one.
+//! whose configuration sets `address` always keeps that address.
 
 use crate::config::{Config, initial_nodes_of, kind_of};
 use crate::validate::{InvalidSetting, invalid};
@@ -22,7 +22,7 @@ pub(crate) const PROBE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 1, 255, 254);
 #[derive(Default)]
 pub(crate) struct Addresses {
     fixed: VecMap<NodeId, Ipv4Addr>,
-    /// The addresses of fixed or moved nodes. `published` has what their names resolve to.
+    /// The addresses that differ from the default. `published` has what the names resolve to.
     current: VecMap<NodeId, Ipv4Addr>,
     published: VecMap<NodeId, Ipv4Addr>,
     aliases: Vec<(NodeId, String)>,
@@ -68,12 +68,12 @@ impl Addresses {
         self.published.get(&id).copied().unwrap_or_else(|| address_of(id))
     }
 
-    /// Returns a number that grows with every change.
+    /// Returns a counter that increases whenever an address is renewed or published.
     pub(crate) fn version(&self) -> u32 {
         self.version
     }
 
-    /// Gives a node its next address, unless its address is fixed. Its name keeps the old one.
+    /// Gives a node its next address, unless it is fixed. Its name still resolves to the old one.
     pub(crate) fn renew(&mut self, node: NodeId) {
         if self.fixed.contains_key(&node) {
             return;
@@ -97,13 +97,13 @@ fn expand_alias(alias: &str, index: usize) -> String {
     alias.replace("{index}", &(index + 1).to_string())
 }
 
-/// Returns the address that a node or client has at first.
+/// Returns the default initial address of a node or client.
 pub(crate) fn address_of(id: NodeId) -> Ipv4Addr {
     let [high, low] = (id.index() as u16 + 1).to_be_bytes();
     Ipv4Addr::new(10, u8::from(id.is_client()), high, low)
 }
 
-/// Returns the node or client to which squall can assign `address`.
+/// Returns the node or client that owns `address` in the default addressing scheme.
 fn default_owner(address: Ipv4Addr, roster: &Roster) -> Option<NodeId> {
     let [first, second, high, low] = address.octets();
     let index = u32::from(u16::from_be_bytes([high, low])).checked_sub(1)?;

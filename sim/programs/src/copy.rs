@@ -14,7 +14,7 @@ pub(crate) const MAX_ENTRIES: usize = 50_000;
 /// A regular file or an empty directory.
 pub(crate) struct HostFile {
     /// The file's path relative to the source directory, with a leading slash. Empty if the source
-    /// is a single file. That of a directory also ends with a slash.
+    /// is a single file. A directory's path also ends with a slash.
     pub(crate) suffix: String,
     pub(crate) path: PathBuf,
     pub(crate) is_executable: bool,

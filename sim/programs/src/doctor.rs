@@ -51,8 +51,8 @@ pub(crate) fn missing_programs(config: &Config, roster: &Roster) -> Vec<Finding>
     findings
 }
 
-/// Returns the script that an interpreter is told to run, if the node will not have it. A plan
-/// gives host scripts absolute paths, so only a bare file name can be missing.
+/// If `words` runs an interpreter on a script that the node lacks, returns the script. Only a bare
+/// file name can be missing, because a plan gives scripts on the host absolute paths.
 fn missing_script<'w>(words: &'w [String], program: &Program) -> Option<&'w String> {
     const INTERPRETERS: [&str; 8] = ["bash", "java", "node", "perl", "php", "python", "ruby", "sh"];
     let name = words.first()?.rsplit('/').next()?;
@@ -84,7 +84,7 @@ fn trace_trivial_program() -> Result<(), Error> {
     Tracer::start(&Settings::default())?.request(&request).map(drop)
 }
 
-/// Returns what to do about a tracer that cannot start programs, with a line for each obstacle.
+/// Returns advice for a tracer that cannot start programs, with one line per obstacle.
 pub(crate) fn remedy(error: &Error) -> String {
     let (sysctls, fallback): (&[Sysctl], _) = match error {
         Error::Platform => {
@@ -104,7 +104,7 @@ pub(crate) fn remedy(error: &Error) -> String {
     if lines.is_empty() { fallback.into() } else { lines.join("\n") }
 }
 
-/// Lists all restrictions of a process, since an errno does not identify the one that caused it.
+/// Lists every restriction on this process, since an errno does not say which one caused a failure.
 fn describe_restrictions(status: &str, apparmor_profile: &str, mounts: &str) -> Vec<String> {
     const CAP_SETFCAP: u64 = 1 << 31;
     // Mounts on these empty directories do not prevent a new mount of procfs.

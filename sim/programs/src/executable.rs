@@ -66,7 +66,7 @@ pub(crate) fn locate_on_user_path(program: &str) -> Option<String> {
     Some(std::path::absolute(path).ok()?.to_string_lossy().into_owned())
 }
 
-/// Returns the command `words` with a plan's paths for the executable and for the host's scripts.
+/// Returns `words` with the executable and any host scripts resolved to the paths stored in a plan.
 /// Executables in the nodes' `PATH`, and files that `program` puts on the node, are left unchanged.
 pub(crate) fn resolve_command(
     words: &[String],

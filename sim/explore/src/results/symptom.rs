@@ -15,14 +15,14 @@ pub use crate::compat::symptom::*;
 /// Maximum number of characters of a message that are included in a cause.
 const CAUSE_CHARS_MAX: usize = 120;
 
-/// Precedes the function at the end of the cause of a real program's crash.
+/// The cause of a real program's crash ends with this separator and the name of a function.
 const FUNCTION_SEPARATOR: &str = ", in function ";
 
 /// The signature of a run without a verdict, such as one that hangs.
 pub const UNDECIDED_SIGNATURE: &str = "undecided";
 
-/// Signatures that are grouped under another one. The linearizability checker names this anomaly
-/// differently depending on which of its algorithms finds it.
+/// Pairs of a signature and the signature under which it is grouped. The linearizability checker
+/// has two names for the same anomaly, depending on which of its algorithms finds it.
 const MERGED_SIGNATURES: [(&str, &str); 1] =
     [("linearizable/two-values-at-once", "linearizable/no-order")];
 
@@ -115,9 +115,9 @@ pub fn strip_line_and_column(cause: &str) -> &str {
     rest
 }
 
-/// Returns true if two causes describe the same failure. Lines and columns are ignored. So is the
-/// file, if both are in squall, because squall's own files move between versions. A stored
-/// cause without a function matches a crash in any, because older versions recorded none.
+/// Returns true if two causes describe the same failure. Lines and columns are ignored. File names
+/// are ignored if both are in squall, whose files move between versions. If `stored` names no
+/// function, it matches a crash in any function, because older versions recorded none.
 pub(crate) fn is_same_cause(stored: &str, current: &str) -> bool {
     fn message_raised_in_squall(cause: &str) -> Option<&str> {
         let (message, location) = cause.rsplit_once(" at ")?;
@@ -131,7 +131,8 @@ pub(crate) fn is_same_cause(stored: &str, current: &str) -> bool {
             .is_some_and(|message| message_raised_in_squall(current).unwrap_or(current) == message)
 }
 
-/// Up to 0.1.3, programs saw the project at its path on the host, which a stored cause may quote.
+/// Returns true if the causes differ only in the project's path. Up to 0.1.3, programs saw the
+/// project at its host path, so `stored` may quote that path.
 fn differs_only_in_project_path(stored: &str, current: &str) -> bool {
     const PLACE: &str = "/squall-project";
     if stored.contains(PLACE) {
@@ -144,7 +145,7 @@ fn differs_only_in_project_path(stored: &str, current: &str) -> bool {
         let path =
             word.split_once(PLACE).map(|(before, after)| (before, after.trim_start_matches("-up")));
         has_path |= path.is_some();
-        // A path of another length moves the place at which a long cause is truncated.
+        // Long causes are truncated, and the cut point depends on the length of the path.
         let is_truncated = |text: &str| text != "…" && text.ends_with('…');
         if has_path && (is_truncated(word) || (is_truncated(old) && stored_words.peek().is_none()))
         {

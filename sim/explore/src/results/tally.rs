@@ -127,7 +127,7 @@ impl Tally {
         self.coverage.exercised.as_ref()?.bounded.as_ref()
     }
 
-    /// Returns what the crashes lost, or `None` unless the runs crashed real programs that write.
+    /// Returns the data lost in crashes, or `None` if no real program that writes was crashed.
     #[must_use]
     pub fn crash_losses(&self) -> Option<CrashLosses> {
         self.coverage.exercised.as_ref()?.crash_losses

@@ -232,8 +232,8 @@ impl Size {
         }
     }
 
-    /// Returns the number of injected faults, plus that of the messages which `plan` drops,
-    /// duplicates, or delays beyond its `network.latency`. Link priorities count as one fault.
+    /// Returns the number of injected faults plus the number of messages that `plan` drops,
+    /// duplicates, or delays beyond `network.latency`. Link priorities count as one fault.
     #[must_use]
     pub fn all_faults(&self, plan: &Plan) -> u64 {
         let dropped = squall_engine::plan::NamedDelivery::Drop;
@@ -520,7 +520,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
             if let Some(length) = injected.length() {
                 fault.set_length(Some(length));
             }
-            // A fault that waits would begin its wait again at the later time.
+            // Do not pin a fault that waits for a condition: it would wait again from the new time.
             let spec = fault.spec();
             let skips_syncs = spec.before_sync.is_some_and(|wait| wait.nth > Some(1));
             if fault.within.is_none() && spec.at_site.is_none() && !skips_syncs {

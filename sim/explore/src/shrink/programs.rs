@@ -21,8 +21,8 @@ use squall_engine::violation_class::ViolationClass;
 
 /// Maximum number of runs in a search.
 const RUNS_MAX: u64 = 200;
-/// The factor on [`RUNS_MAX`] and [`CHUNKS_MAX`] for declared operations, whose failures seldom
-/// name the operations that caused them.
+/// Multiplies [`RUNS_MAX`] and [`CHUNKS_MAX`] if the scenario declares its own operations. Such
+/// failures need more search, because they seldom name the operations that caused them.
 const DECLARED_EFFORT: u8 = 3;
 /// The time kept after the violation during the search, since a candidate may fail a little later.
 const MARGIN: Span = Span::secs(1);
@@ -30,7 +30,7 @@ const MARGIN: Span = Span::secs(1);
 const CHUNKS_MAX: usize = 16;
 /// The `[config]` keys of commands that rely on the calm.
 const COMMAND_KEYS: [&str; 3] = ["drivers", "final_checks", TEST_COMMANDS_KEY];
-/// The `[config]` key from which real programs derive their deadlines in a shortened run.
+/// The `[config]` key for the duration before shrinking. Programs derive their deadlines from it.
 pub(super) const ORIGINAL_DURATION_KEY: &str = "original_duration";
 
 impl Shrinker<'_, '_> {
@@ -99,7 +99,7 @@ impl Shrinker<'_, '_> {
         }
         let mut marked = plan.clone();
         marked.config[ORIGINAL_DURATION_KEY] = serde_json::json!(duration);
-        // A subject from another crate does not know the key.
+        // A subject from another crate may reject `ORIGINAL_DURATION_KEY`. If so, omit the key.
         if self.is_valid(&marked) { marked } else { plan }
     }
 
@@ -182,7 +182,7 @@ impl Shrinker<'_, '_> {
             let decisions = self.record_decisions(&self.best.clone());
             listed.operations = decisions.map(|decisions| decisions.operations);
         }
-        // Which sync a crash waits for depends on the earlier writes too.
+        // Removing a write can change which sync a `before_sync` fault hits, so try fixed times.
         let waits_for_sync = self.has_declared_operations()
             && listed.faults.iter().any(|fault| fault.spec().before_sync.is_some());
         if waits_for_sync || listed.faults.iter().any(counts_events) {

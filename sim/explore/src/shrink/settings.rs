@@ -75,7 +75,7 @@ impl Shrinker<'_, '_> {
     }
 }
 
-/// Makes a run of real programs end at its first failed assertion, the one that is shrunk.
+/// Makes a run of real programs stop at its first failed assertion, which is the failure to shrink.
 pub(super) fn stop_at_first_failure(plan: &Plan) -> Plan {
     with_config_value(plan, ObservedFailure::CONTINUE_KEY, None)
 }

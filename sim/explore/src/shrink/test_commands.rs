@@ -1,4 +1,4 @@
-//! Removes the commands of test templates, and narrows the periods in which the others may start.
+//! Shrinks test templates: removes commands, and narrows the period in which each may start.
 
 use super::Shrinker;
 use super::duration::{floor_to_millis, storm_end};
@@ -9,9 +9,9 @@ use squall_engine::units::SpanRange;
 
 /// The `[config]` key under which a plan of real programs lists the commands.
 pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
-/// The key of a command's period. A command without it never starts under faults.
+/// The key for the period in which a command may start. Without it, it never starts in the storm.
 const PERIOD_KEY: &str = "starts";
-/// How often the search halves its interval for each end of a period.
+/// The number of bisection steps for each end of a period.
 const BISECTION_STEPS: usize = 4;
 
 /// Returns the index and the period of each command that may start during the storm.
@@ -51,7 +51,7 @@ impl Shrinker<'_, '_> {
         }
     }
 
-    /// Moves the start or the end of a command's period towards the other.
+    /// Narrows a command's period by bisection. Moves its start if `is_start`, otherwise its end.
     fn bisect_period(&mut self, index: usize, mut period: SpanRange, is_start: bool) -> SpanRange {
         let mut limit = if is_start { period.high } else { period.low };
         for _ in 0..BISECTION_STEPS {

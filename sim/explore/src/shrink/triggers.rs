@@ -26,7 +26,7 @@ fn trigger_count(fault: &Fault) -> Option<u64> {
 }
 
 impl Shrinker<'_, '_> {
-    /// Tries giving each fault with `until` the duration that it had, which later passes shorten.
+    /// Tries replacing each fault's `until` by its observed duration, which later passes shorten.
     pub(super) fn replace_end_triggers(&mut self) {
         for index in 0..self.best.faults.len() {
             let mut spec = self.best.faults[index].spec();

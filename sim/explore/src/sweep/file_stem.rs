@@ -7,8 +7,8 @@
 use squall_engine::digest::FixedHasher;
 use std::hash::Hasher;
 
-/// Maximum length of the scenario and of the signature. Both, the cause, the hash and the suffixes
-/// of a split group must fit in the 255 bytes that file systems allow.
+/// Maximum length of the scenario part and of the signature part. The whole name, with the cause,
+/// the hash and the suffixes of a split group, must fit in the file system's limit of 255 bytes.
 const NAME_LENGTH_MAX: usize = 64;
 const CAUSE_LENGTH_MAX: usize = 32;
 

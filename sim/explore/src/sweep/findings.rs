@@ -153,7 +153,7 @@ pub struct Sample {
 pub struct Findings {
     groups: VecMap<GroupKey, GroupSamples>,
     baseline: KnownFailures,
-    /// The failure that each file stem, in lower case, belongs to.
+    /// Maps each lower-cased file stem to the failure group that owns it.
     stem_owners: VecMap<String, GroupKey>,
 }
 

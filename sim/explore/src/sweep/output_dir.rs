@@ -171,8 +171,8 @@ impl OutputDir {
     }
 
     /// Writes a repro. A shrunk repro from an earlier sweep is kept under another name until a new
-    /// shrunk repro replaces it. `repro` is stored as shrunk if it has a digest, because a sweep
-    /// records a run only after it has shrunk it.
+    /// shrunk repro replaces it. `repro` counts as shrunk if it has a digest, because a sweep
+    /// stores the digest only after shrinking.
     ///
     /// # Errors
     /// Returns an error if a file cannot be written, renamed or removed.
@@ -215,8 +215,8 @@ impl OutputDir {
         self.write(SUMMARY_FILE, (crate::pretty(summary) + "\n").as_bytes())
     }
 
-    /// Returns the repros that killed sweeps wrote and that no sweep has reported since. From now
-    /// on, every repro that is written counts as unreported, until [`OutputDir::mark_reported`].
+    /// Returns the still unreported repros of killed sweeps. Each repro written after this call
+    /// also counts as unreported, until [`OutputDir::mark_reported`] is called.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or written.
@@ -233,7 +233,7 @@ impl OutputDir {
                 }
             }
         } else if let Some(remains) = &recovered.remains {
-            // Earlier releases kept no list.
+            // Earlier releases wrote no `UNREPORTED_FILE`, so use all of the killed sweep's repros.
             repros.clone_from(&remains.repros);
         }
         let stems = repros.iter().map(|(stem, _)| stem.clone()).collect();
@@ -242,8 +242,8 @@ impl OutputDir {
         Ok(repros)
     }
 
-    /// Ends [`OutputDir::track_unreported`]. The repros that `is_reported` rejects are left for a
-    /// later sweep to resume.
+    /// Stops the tracking that [`OutputDir::track_unreported`] began. Repros for which
+    /// `is_reported` returns false stay listed, so that a later sweep resumes them.
     ///
     /// # Errors
     /// Returns an error if the list of unreported repros cannot be written or removed.
@@ -354,7 +354,7 @@ impl SummaryFile {
         let mut stored = StoredSweep { summary: self.summary, repros: read_all_repros(dir)? };
         validate::validate_sweep(&stored).map_err(|error| locate_error(error, dir, &self.text))?;
         if stored.summary.state == SweepStatus::Running {
-            // The outdated summary of a killed sweep does not say which repros are its own.
+            // A killed sweep's summary is outdated, so select its repros by the unreported list.
             let (unreported, lanes) = (read_unreported(dir)?, &stored.summary.lanes);
             stored.repros.retain(|(stem, repro)| {
                 lanes.iter().any(|lane| lane.scenario == repro.origin.scenario)

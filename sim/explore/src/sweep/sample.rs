@@ -1,5 +1,5 @@
-//! Shrinks a run of a failure group and looks it up in the baseline under the fingerprints that
-//! earlier versions gave it.
+//! Shrinks one run of a failure group. Also looks the run up in the baseline, using the
+//! fingerprints that earlier versions of squall would have given it.
 
 use super::Sample;
 use super::substitution::replace_partitions;
@@ -18,21 +18,21 @@ use squall_engine::sorted::VecSet;
 use squall_engine::subject::{PlanError, Subject};
 use squall_engine::trace::Reader;
 
-/// The number of intermediate runs from shrinking whose last step is examined.
+/// How many of the shrinker's intermediate plans are rerun to see at which step they fail.
 const INTERMEDIATE_RUNS: usize = 12;
 
 /// A run of a failure group after shrinking.
 pub(super) struct ShrunkSample {
     pub(super) shrunk: ShrinkResult,
     pub(super) obstacles: Vec<Obstacle>,
-    /// Whether the baseline contains this run under the fingerprint of an earlier version.
+    /// Whether the baseline has this run under a fingerprint from an earlier version of squall.
     pub(super) has_legacy_entry: bool,
     /// The plans that reproduced the failure during shrinking, beginning with the original.
     failing_plans: Vec<Plan>,
 }
 
 impl ShrunkSample {
-    /// Reruns the shrunk plan and a few of the larger ones, to compare the failure with others.
+    /// Reruns the shrunk plan and a few larger plans, to collect data for comparing failures.
     pub(super) fn examine(
         &self,
         subject: &dyn Subject,
@@ -81,8 +81,8 @@ pub(super) fn shrink_sample(
     Some(shrunk)
 }
 
-/// Shrinks a run. If the baseline lacks the result, also looks the run up without merging
-/// signatures.
+/// Shrinks a run. If the result is not in the baseline, shrinks it again without merging
+/// signatures, as older versions did, and looks that result up too.
 fn shrink_and_try_unmerged(
     subject: &dyn Subject,
     sample: &Sample,

@@ -48,7 +48,7 @@ pub struct SplitGroups {
     pub done: u64,
 }
 
-/// The failure groups of a sweep after shrinking, with one group for the variants of each bug.
+/// The failure groups of a sweep after shrinking. Variants of the same bug are merged.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct MergedGroups {
@@ -117,11 +117,11 @@ struct GroupDetails {
     circumstances: BTreeMap<String, Circumstances>,
 }
 
-/// A shrunk run, with its circumstances if there is another run to compare it with.
+/// A shrunk run. Its circumstances are set only if there is another run to compare it with.
 type ExaminedSample = (ShrunkSample, Option<Circumstances>);
 
 impl GroupDetails {
-    /// Records the details of `group`. `own` is its representative among the shrunk runs `all`.
+    /// Records the details of `group`. `all` has the shrunk runs, and `own` represents the group.
     fn add(&mut self, group: &Finding, own: &ExaminedSample, all: &[Option<ExaminedSample>]) {
         self.obstacles.insert(group.stem.clone(), own.0.obstacles.clone());
         let Some(mut circumstances) = own.1.clone() else { return };

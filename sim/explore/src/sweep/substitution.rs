@@ -22,7 +22,7 @@ pub(super) type RecordedRun = (FinishedRun, CausalHistoryReader);
 type Evidence = Vec<(Time, Option<NodeId>)>;
 
 /// Replaces each partition by a crash, and returns the new run if it has the same violation. Skips
-/// runs without a crash, whose bug could then be confused with one that needs a restart.
+/// runs that had no crash: their bug could otherwise be confused with a bug that needs a restart.
 pub(super) fn replace_partitions(
     subject: &dyn Subject,
     original: &RecordedRun,

@@ -15,7 +15,7 @@ use squall_engine::scenario::tables::Consistency;
 use squall_engine::sorted::VecSet;
 use std::collections::BTreeMap;
 
-/// What a shrunk run needs in order to fail, and where its failure shows.
+/// The conditions that a shrunk run needs in order to fail, and the steps at which it fails.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Circumstances {
     faults: VecSet<&'static str>,
@@ -66,7 +66,7 @@ impl Circumstances {
         self.faults == other.faults || self.equivalent_faults.as_ref() == Some(&other.faults)
     }
 
-    /// Records the step at which a larger run of the same failure shows its violation.
+    /// Records the step at which `run`, a less shrunk run of the same failure, has its violation.
     pub(super) fn add_last_step(&mut self, run: &FinishedRun, events: &CausalHistoryReader) {
         let step = run.report.outcome.violation().and_then(|it| last_step(it, events));
         self.last_steps.extend(step.map(|parts| parts.join(" ")));
@@ -93,8 +93,8 @@ fn is_same_bug(
         return needs.is_detected_late && other_needs.is_detected_late
             || !needs.last_steps.is_disjoint(&other_needs.last_steps);
     }
-    // The reason of a history checker names what the clients happened to observe. The loss of one
-    // kind of message is specific enough to identify the bug instead; a kind of fault is not.
+    // A history checker's reason code depends on what clients happened to observe, so ignore it.
+    // The same kinds of lost message identify one bug. The same kinds of fault are too unspecific.
     let property = property_of(one);
     (Consistency::from_name(property).is_some() || property == ISOLATION.name)
         && property == property_of(other)
@@ -120,8 +120,8 @@ pub(super) fn merge_variants(
     has_programs: &dyn Fn(&FailureGroup) -> bool,
 ) -> Vec<(FailureGroup, Vec<FailureGroup>)> {
     let is_variant = |one: &FailureGroup, other: &FailureGroup| {
-        // A cause identifies a bug. Real programs shrink too little for their remaining faults to
-        // tell bugs apart.
+        // Equal causes mean the same bug. For real programs an equal signature is enough, because
+        // they shrink too little for their remaining faults to tell bugs apart.
         if (one.finding.cause.is_some() || has_programs(one))
             && one.finding.signature == other.finding.signature
             && is_comparable(&one.finding, &other.finding)

@@ -70,7 +70,7 @@ pub trait SweepEnvironment: Sync {
     /// finished or abandoned that task.
     fn set_current_task(&self, _thread: usize, _: Option<Task>) {}
 
-    /// Returns true if a plan is rerun for each failure after its first, to give that a repro.
+    /// Returns true if a run with several failures is rerun to get a repro for each later failure.
     #[doc(hidden)]
     fn reruns_later_failures(&self) -> bool {
         true
@@ -85,7 +85,7 @@ pub trait SweepEnvironment: Sync {
     /// Called after each run. Blocks the worker thread until it returns.
     fn ended(&self, _: Task, _: &FinishedRun) {}
 
-    /// Called after a plan was rerun to reproduce a later failure. `sets` has the overrides.
+    /// Called after a rerun that reproduces a run's later failure. `sets` has its overrides.
     #[doc(hidden)]
     fn rerun_ended(&self, _: Task, _: &FinishedRun, _sets: &[String]) {}
 
@@ -299,8 +299,8 @@ impl SharedState<'_> {
         Ok(())
     }
 
-    /// Records each failure of a run after its first, so that a known one hides no other. An
-    /// assertion that has failed before in the sweep costs no rerun.
+    /// Records the failures that follow a run's first one, so that a known failure cannot hide
+    /// others. No rerun is needed for an assertion that has already failed in this sweep.
     fn record_later_failures(
         &self,
         worker: &WorkerState,
@@ -326,7 +326,7 @@ impl SharedState<'_> {
             let run = || self.host.run(variant.planner.subject(), plan, None, watchdog);
             let rerun = match previous.derive_next_failure(&reason_of).map_or_else(run, Ok) {
                 Ok(rerun) => rerun,
-                // The error may follow from a failure that the sweep reports anyway.
+                // Ignore the error: it may result from a failure that the sweep already reports.
                 Err(_) if lock(&self.findings).new_failure_count() > 0 => break,
                 Err(error) => return Err(SweepError::Words(error.to_string())),
             };

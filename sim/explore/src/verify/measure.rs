@@ -12,16 +12,16 @@ const SETUP_COST: u64 = 100;
 const BRIEF_COST: u64 = 200_000;
 /// The fewest runs that are worth measuring. Fewer would rarely yield a bound.
 const RUNS_MIN: u64 = 8;
-/// The first family with this many failures is chosen.
+/// The first family of variants to reach this many failures is selected for the measurement.
 const SELECTION_FAILURES: u32 = 3;
-/// The most runs of each family during the selection.
+/// The maximum number of runs per family while a family is being selected.
 const SELECTION_RUNS_MAX: u32 = 300;
 /// A measurement ends after this many failures. The bound is then at least a fifth of the rate.
 const ESTIMATION_FAILURES: u32 = 10;
 /// The fewest failures that give a useful bound. With fewer, the bound can be 50 times too low,
 /// which makes verification 50 times slower.
 const USEFUL_FAILURES: u32 = 5;
-/// The most variants that recheck a stale repro.
+/// The maximum number of variants that are run to recheck a stale repro.
 const RECHECK_RUNS_MAX: u32 = 60;
 /// The budget for rechecking a repro of real programs.
 const RECHECK_PROGRAMS_COST: u64 = 2_000_000;
@@ -54,7 +54,7 @@ pub struct Recheck {
 }
 
 impl Recheck {
-    /// Describes a recheck without a failure.
+    /// Describes the result of a recheck that did not find the recorded failure.
     #[must_use]
     pub fn describe_passes(&self) -> String {
         let Recheck { runs, passed, .. } = self;
@@ -64,8 +64,8 @@ impl Recheck {
     }
 }
 
-/// Sets `repro.cause` to the cause of `failure`, and `repro.variants` to the rate at which the best
-/// family fails in the same way, or to `None` if the budget gives no bound.
+/// Sets `repro.cause` to the cause of `failure`. Sets `repro.variants` to the rate at which the
+/// best family of variants fails in the same way, or to `None` if the budget yields no lower bound.
 ///
 /// The budget is half the cost of `earlier_runs` runs like `failure`. Rust nodes get at least
 /// `BRIEF_COST`. Real programs get up to three times the budget while few variants have failed.
@@ -99,13 +99,13 @@ pub fn measure(
     repro.variants = FailureRate::new(family, counts.failing, counts.runs);
 }
 
-/// Returns true if a repro has no rate, or one that a longer measurement would improve greatly.
+/// Returns true if a repro has no failure rate, or its rate rests on too few failures.
 #[must_use]
 pub fn needs_measuring(repro: &StoredRepro) -> bool {
     repro.variants.as_ref().is_none_or(|rate| rate.failing < USEFUL_FAILURES)
 }
 
-/// Spends the same cost on each family, and returns the one with the most failures, if it has any.
+/// Gives each family an equal budget. Returns the family that failed most, or `None` if none did.
 fn select_family(
     executor: &mut Executor<'_>,
     variants: &Variants<'_>,

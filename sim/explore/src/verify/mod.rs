@@ -15,17 +15,17 @@ use squall_engine::plan::Plan;
 use squall_engine::subject::PlanError;
 use variants::{Evidence, Sample, Variants};
 
-/// The least number of variants of each family. An edit can shift the timing on which the measured
-/// family depends, so a high stored rate must not reduce a verification to a few similar runs.
+/// The minimum number of variants per family, even if the stored rate is high. A code change can
+/// shift the timing on which the measured family depends, so a few similar runs are not enough.
 const ROUNDS: u32 = 30;
 /// The number of variants of each family for a repro without a stored rate.
 const UNMEASURED_ROUNDS: u32 = 100;
-/// The most variants of each family for Rust nodes. Their runs are cheap enough to catch a fix
-/// that only makes the bug rarer.
+/// The maximum number of variants per family for Rust nodes. Their runs are cheap, so many can be
+/// used to catch a fix that only makes the bug rarer.
 const RUST_ROUNDS_MAX: u64 = 1_000;
-/// The total cost of the fresh variants of Rust nodes, if that pays for more than the least number.
+/// The budget for fresh variants of Rust nodes. At least `ROUNDS` are run even if they exceed it.
 const RUST_FRESH_COST: u64 = 20_000_000;
-/// The most variants that are tried for each required pass.
+/// The maximum number of variants that are tried per required pass.
 const ATTEMPTS_PER_PASS: u32 = 4;
 
 /// The answer to whether a failure is fixed.
@@ -37,13 +37,13 @@ pub enum Verdict {
     StillFails,
     /// No run has the recorded failure, but one has another violation.
     FailsDifferently,
-    /// No run fails, but the repro has no rate to compare that with.
+    /// No run fails, but the repro has no stored failure rate, so the passes do not show a fix.
     Unmeasured,
     /// The verification was stopped before enough variants had run.
     OutOfTime,
-    /// The variants test too little, for this reason.
+    /// The variants test too little. The text gives the reason.
     Vacuous(String),
-    /// A run has no verdict, for this reason. It may hide the failure.
+    /// A run has no verdict, which may hide the failure. The text gives the reason.
     Undecided(String),
 }
 
@@ -69,7 +69,7 @@ pub struct Verification {
     pub runs: u32,
     /// The number of variants of the measured family that passed and were not vacuous.
     pub passed: u32,
-    /// The stored rate, if its family can still be generated.
+    /// The repro's stored failure rate, if variants of its family can still be generated.
     pub before: Option<FailureRate>,
 }
 
@@ -152,7 +152,7 @@ pub fn verify(
     Ok(Verification { verdict, failure: same_failure.or(other_failure), runs, passed, before })
 }
 
-/// Returns how many variants of each family fit the budget for Rust nodes, from the cost of one.
+/// Estimates from one run how many variants per family fit the budget. Returns 0 for real programs.
 fn affordable_rounds(executor: &mut Executor<'_>, variants: &Variants<'_>) -> u32 {
     if executor.subject().starts_programs() || !variants.families.contains(&Family::Fresh) {
         return 0;
@@ -163,8 +163,8 @@ fn affordable_rounds(executor: &mut Executor<'_>, variants: &Variants<'_>) -> u3
     (RUST_FRESH_COST / cost.max(1)).min(RUST_ROUNDS_MAX) as u32
 }
 
-/// Repeats a run with its history if all its operations may have succeeded in its extension, which
-/// the statistics omit.
+/// Reruns a plan with history if no operation succeeded but some were pending. Those may have
+/// succeeded in the run's extension, which the statistics omit.
 fn add_late_results(
     executor: &mut Executor<'_>,
     run: FinishedRun,
@@ -183,14 +183,14 @@ struct Verifier<'a> {
     required_passes: u32,
     /// The number of variants of each family.
     rounds: u32,
-    /// The number of variants for which the families take turns.
+    /// How many variants alternate between the families. Later ones are of the measured family.
     shared_runs: u32,
     runs: u32,
     passed: u32,
     same_failure: Option<FailedRun>,
     other_failure: Option<FailedRun>,
     undecided: Option<String>,
-    /// Why the last vacuous variant of the measured family was vacuous.
+    /// The reason for the latest vacuous variant of the measured family.
     vacuity: String,
     fresh_coverage: Coverage,
 }
@@ -255,7 +255,7 @@ impl<'a> Verifier<'a> {
     }
 
     fn verdict(&self) -> Verdict {
-        // A gap without a rule, such as a mark in `checks.sometimes`, may need far more seeds.
+        // Ignore gaps without a waiver, such as `checks.sometimes`: they may need far more seeds.
         let mut gaps = self.fresh_coverage.gaps(true).into_iter();
         if self.same_failure.is_some() {
             Verdict::StillFails

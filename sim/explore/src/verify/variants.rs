@@ -12,9 +12,9 @@ use squall_engine::stream::{Stream, StreamKind};
 use squall_engine::subject::{PlanError, Planner, Subject};
 use squall_engine::units::{Span, SpanRange};
 
-/// The least time that is added to a run that shrinking has cut off at its violation.
+/// The minimum time added to a shrunk plan that ends at its violation.
 const EXTRA_TIME_MIN: Span = Span::secs(1);
-/// Each moved variant shifts its faults by up to one of these times.
+/// Each `Moved` variant picks one of these as the maximum shift of its faults.
 const SHIFTS: [Span; 3] = [Span::micros(200), Span::millis(2), Span::millis(20)];
 
 /// The purpose for which a variant is run. Each purpose has independent seeds.
@@ -30,9 +30,9 @@ pub(super) enum Evidence {
     SameFailure(FinishedRun),
     OtherFailure(FinishedRun),
     Pass,
-    /// The run passed, but tested too little, for this reason.
+    /// The run passed, but tested too little. The text gives the reason.
     Vacuous(String),
-    /// The run has no verdict, for this reason.
+    /// The run has no verdict. The text gives the reason.
     Undecided(String),
 }
 
@@ -43,7 +43,7 @@ pub(super) struct Variants<'a> {
     /// The plan from which reseeded and moved variants are made.
     base: Plan,
     planner: Option<Planner<'a>>,
-    /// The families that this repro has.
+    /// The families of variants that can be generated for this repro.
     pub(super) families: Vec<Family>,
 }
 
@@ -56,7 +56,7 @@ impl<'a> Variants<'a> {
 
         let is_shrunk = repro.is_shrunk(Some(subject));
         let mut base = repro.plan.clone();
-        // A bound on a measure is meant for the recorded duration and the recorded fault times.
+        // Bounds on measures assume the recorded duration and fault times, so keep both.
         let has_bounds = base.measures.values().any(|bounds| !bounds.report);
         if is_shrunk && base.scenario.calm == Span::ZERO && !has_bounds {
             base.scenario.duration += (base.scenario.duration / 4).max(EXTRA_TIME_MIN);
@@ -115,7 +115,7 @@ impl<'a> Variants<'a> {
         if plan.varied.is_empty() {
             plan.varied.clone_from(&self.base.varied);
         }
-        // A sweep allows an assertion in order to report the failure that follows it.
+        // Keep the assertions that the sweep allowed, or they would hide the recorded failure.
         for id in self.base.checks.allowed_assertions() {
             if !plan.checks.allowed_assertions().contains(&id) {
                 plan.checks.allow_assertion(&id);
@@ -148,7 +148,7 @@ impl<'a> Variants<'a> {
         }
     }
 
-    /// Returns the reason why a run that passed is no evidence of a fix.
+    /// If a passing run is no evidence of a fix, returns the reason.
     fn find_vacuity(&self, family: Family, run: &FinishedRun) -> Option<String> {
         let (plan, outcome) = (&run.plan, &run.report.outcome);
         if self.is_shrunk(family) {
@@ -169,7 +169,7 @@ impl<'a> Variants<'a> {
         if is_unserved(&run.report) && !is_served_late && applies(Waiver::NoOperations) {
             return Some("no operation succeeded".to_string());
         }
-        // Leave `no-packets` to the coverage of fresh variants, which knows `checks.sometimes`.
+        // Skip `no-packets`. `fresh_coverage` judges it, taking `checks.sometimes` into account.
         let mut warnings = outcome.oversights.iter();
         let untested = warnings.find(|warning| {
             Severity::of(&warning.reason) == Severity::Vacuous
@@ -194,8 +194,8 @@ fn unpin_faults(plan: &mut Plan, original: Option<&Plan>) {
     }
 }
 
-/// Shifts each timed fault. Before a calm, faults only move earlier, because a correct system may
-/// need all of its recovery time.
+/// Shifts each timed fault. If the plan has a calm, faults only move earlier, because a correct
+/// system may need all of its recovery time.
 fn move_faults(mut plan: Plan, random: &mut Stream) -> Plan {
     let shift = SpanRange::new(Span::ZERO, SHIFTS[random.below(SHIFTS.len() as u64) as usize]);
     for at in plan.faults.iter_mut().filter_map(|fault| fault.at.as_mut()) {

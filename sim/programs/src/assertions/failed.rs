@@ -66,7 +66,7 @@ impl FailedAssertions {
         outcome.stats.set_observations(&observations);
     }
 
-    /// Returns the error that ended a run, unless an assertion had failed before it.
+    /// Returns `error` unless an assertion had failed earlier. If one had, stores it in `outcome`.
     pub(crate) fn absorb_error(
         &self,
         error: PlanError,
@@ -80,7 +80,7 @@ impl FailedAssertions {
     }
 }
 
-/// Turns an outcome into a pass, and returns how it had failed.
+/// Resets `outcome` to a pass, and returns its previous failure, if any.
 fn take_failure(outcome: &mut Outcome) -> Option<ObservedFailure> {
     let (property, sentence) = match std::mem::replace(&mut outcome.ending, Ending::Passed) {
         Ending::Passed => return None,

@@ -1,4 +1,4 @@
-//! Rewrites the JSON that the SDKs can write, but that `serde_json` rejects.
+//! Repairs JSON that the Antithesis SDKs can write but `serde_json` rejects.
 
 /// Values that are nested more deeply are replaced. `serde_json` accepts 127 levels.
 const MAX_DEPTH: usize = 100;

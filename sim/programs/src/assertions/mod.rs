@@ -58,12 +58,12 @@ struct NodeReports {
     reader: Reader,
     /// Reads the records that the tracer has detected outside the SDKs' dedicated file.
     detected_reader: Reader,
-    /// Whether a line of `detected_reader` was malformed. It may not have been meant as a record.
+    /// Whether `detected_reader` skipped a malformed line, which may not be SDK output at all.
     has_skipped_line: bool,
     stray_reader: Reader,
     /// The id of the first violated assertion found in a file that may not be SDK output.
     stray_violation: Option<String>,
-    /// Whether a kill has cut off a record, which shows that its writer buffers.
+    /// Whether a kill truncated a record, which shows that the program buffers its SDK output.
     has_cut_record: bool,
     outdated_go_sdk: Option<String>,
     has_unread_sdk: bool,

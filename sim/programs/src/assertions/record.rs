@@ -7,14 +7,14 @@ use serde_json::{Deserializer, Map, Value};
 use std::fmt::Write;
 
 const MAX_DETAILS_CHARS: usize = 1000;
-/// The id of a false assertion that the Go SDK itself reports if it is built without cgo, which
-/// only the Antithesis platform needs.
+/// The id of an assertion that the Go SDK itself fails when it is built without cgo. squall ignores
+/// it, because only the Antithesis platform needs cgo.
 const CGO_NOTICE: &str = "Go application under test compiled with CGO enabled";
 /// The file name that the Java SDK reports if the program has no assertion catalogue.
 const PLACEHOLDER_FILE: &str = "file";
-/// The first version of the Go SDK that reports an assertion whatever its details are.
+/// The first Go SDK version that reports an assertion even if its details cannot be encoded.
 const RELIABLE_GO_SDK: [u32; 2] = [0, 9];
-/// The beginning of every assertion of the Python SDK.
+/// The prefix of every assertion record that the Python SDK writes.
 const PYTHON_ASSERTION: &str = r#"{"antithesis_assert": {"condition": "#;
 
 /// An SDK record that squall uses. Other kinds of records are ignored.
@@ -50,7 +50,7 @@ pub(super) struct Assertion {
     details: Value,
 }
 
-/// Returns the truth value of a JSON value in Python.
+/// Returns true if Python would treat `value` as true.
 fn is_truthy(value: &Value) -> bool {
     match value {
         Value::Null => false,
@@ -68,7 +68,7 @@ impl Assertion {
     fn parse(mut value: Value, is_from_python: bool) -> Result<Assertion, String> {
         for (key, field) in value.as_object_mut().into_iter().flatten() {
             match key.as_str() {
-                // A script may quote a condition by mistake, so its `"false"` stays an error.
+                // Accept a string only from Python: a script may write `"false"` by mistake.
                 "condition" if is_from_python || !field.is_string() => {
                     *field = is_truthy(field).into()
                 }

@@ -45,7 +45,7 @@ impl BuiltInClient for Etcd {
 
     fn decode_at_close(&self, received: &[u8], operation: &Operation) -> Option<Outcome> {
         let response = http::parse_close_delimited(received)?;
-        // A crash can cut such a body short, which is not a malformed response.
+        // A crash can truncate a close-delimited body, so do not report it as malformed.
         let outcome = parse_outcome(&response, operation);
         (!matches!(outcome, Outcome::Malformed(_))).then_some(outcome)
     }

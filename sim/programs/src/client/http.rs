@@ -1,4 +1,4 @@
-//! Whole HTTP/1 responses, and a client that only checks the status of `GET /`.
+//! Parses complete HTTP/1 responses. Also has a client that only checks the status of `GET /`.
 
 use super::{BuiltInClient, Outcome};
 use crate::http1::{Decoder, Part};

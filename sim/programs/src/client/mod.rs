@@ -45,10 +45,10 @@ pub(crate) trait BuiltInClient {
     /// `None` if the response is incomplete.
     fn decode(&self, received: &[u8], operation: &Operation) -> Option<(usize, Outcome)>;
 
-    /// Returns true if a malformed response is in another protocol altogether.
+    /// Returns true if a malformed response seems to belong to a different protocol.
     fn is_foreign(&self, response: &[u8]) -> bool;
 
-    /// Parses a response that only the end of the connection completes.
+    /// Parses a response whose end is marked by the server closing the connection.
     fn decode_at_close(&self, _received: &[u8], _operation: &Operation) -> Option<Outcome> {
         None
     }

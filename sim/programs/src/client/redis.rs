@@ -16,8 +16,8 @@ const DEPTH_MAX: u32 = 32;
 
 const EXPECTED: &str = "the reply that Redis gives to this command";
 
-/// Lower-case texts of the errors with which a proxy or a replicated server reports that it gave up
-/// waiting for a command, which may still take effect.
+/// Lower-case substrings of errors after which a command may still take effect. A proxy or a
+/// replicated server returns such an error when it gives up waiting for the command.
 const INDEFINITE_ERRORS: [&str; 14] = [
     "timeout",
     "timed out",

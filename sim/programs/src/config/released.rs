@@ -1,4 +1,4 @@
-//! The public configuration types, and their conversions to those that the rest of the crate uses.
+//! The public configuration types, and their conversions to the crate's internal types.
 //!
 //! Users can construct the public types with literals, so these gain no fields. A program's other
 //! keys are encoded as JSON in a reserved entry of `roles`, which only this module reads.
@@ -19,8 +19,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::mem::take;
 
-/// The name of the reserved entries that carry added keys. In `roles`, its `since` holds the keys
-/// that [`Program`] and [`Ready`] lack. In `needs`, its `has` holds `operations`.
+/// The name of the reserved map entries that hold keys for which the public types have no field. In
+/// `roles`, the entry's `since` holds the extra keys of [`Program`] and [`Ready`]. In `needs`, the
+/// entry's `has` holds `operations`.
 const CARRIER: &str = "\0keys";
 
 /// The `[config]` table.
@@ -260,7 +261,7 @@ impl Program {
 
     fn decode(mut self) -> super::Program {
         let mut rest = super::Program::default();
-        // A corrupted carrier is left in `roles`, where deserialization rejects its name.
+        // A corrupted `CARRIER` entry stays in `roles`, so that deserialization rejects it.
         if let Some(Ok(keys)) = self.roles.get(CARRIER).map(|it| serde_json::from_str(&it.since)) {
             rest = keys;
             self.roles.remove(CARRIER);

@@ -21,28 +21,28 @@ use squall_tracer::ipc::{Input, Response};
 
 const DEFAULT_RECOVERY: Span = Span::secs(60);
 const DEFAULT_TIMEOUT: Span = Span::secs(10);
-/// The longest time for which faults are postponed until every route has worked once.
+/// Faults wait until every route has worked once, but at most this long.
 const DISCOVERY: Span = Span::secs(30);
 /// The interval at which the external client checks whether the cluster's setup has finished.
 const POLL: Span = Span::millis(500);
 /// A cap on the extra wait for a verdict, in case a node reboots forever.
 const MAX_EXTRA_WAIT: Span = Span::secs(600);
 
-/// Returns how long routes and ordinary tests may fail after the faults, or `None` for any time.
+/// Returns how long routes and ordinary tests may keep failing after the faults. `None` is forever.
 pub(crate) fn recovery_limit(plan: &Plan) -> Option<Span> {
     plan.checks.recovers_within.unwrap_or(TimeLimit::Within(DEFAULT_RECOVERY)).span(&plan.workload)
 }
 
-/// The times of type [`Span`] count from the first boot.
+/// The client's state. Points in time of type [`Span`] are measured from the first boot.
 #[derive(Default)]
 pub(crate) struct ExternalClient {
     routes: Vec<Route>,
-    /// Each sidecar with its service. Either may listen on a port that the service publishes.
+    /// Pairs of a sidecar and its service. Either may listen on a port that the service publishes.
     sidecars: Vec<(NodeId, NodeId)>,
     timeout: Span,
     recovery: Option<Span>,
     planned_end: Time,
-    /// When the cluster was found to be set up.
+    /// When the client first saw that the cluster's setup had finished.
     started_at: Option<Span>,
 }
 
@@ -130,7 +130,7 @@ impl ExternalClient {
         }
     }
 
-    /// Adds the inputs for the requests to `node` that are due.
+    /// Appends to `inputs` the requests to `node` that are due.
     pub(crate) fn send(&mut self, run: &Run, node: NodeId, inputs: &mut Vec<Input>) {
         for route in self.routes.iter_mut().filter(|it| it.node == node) {
             if run.cluster().is_set_up() {
@@ -140,7 +140,7 @@ impl ExternalClient {
         }
     }
 
-    /// Follows the responses of `node`. Returns a note for each route whose result has changed.
+    /// Processes a tracer response of `node`. Returns a note for each route whose result changed.
     pub(crate) fn observe(
         &mut self,
         run: &Run,
@@ -179,7 +179,7 @@ impl ExternalClient {
         let own = self.routes.iter().filter(|it| it.node == node);
         let due = own.map(|route| route.next_wake(self.timeout)).min()?;
         let cluster = run.cluster();
-        // On a fast clock, a timer of a few nanoseconds would not advance the run's time.
+        // Wait at least 1 us: if the node's clock runs fast, less may not advance the run's time.
         let remaining = due.saturating_sub(cluster.elapsed()).max(Span::micros(1));
         Some(if cluster.is_set_up() { remaining } else { POLL })
     }
@@ -196,7 +196,7 @@ impl ExternalClient {
     }
 }
 
-/// Returns the name of a node's kind if the node is its only one, and otherwise the node's name.
+/// Returns the name of the node's kind if that kind has no other node, otherwise the node's name.
 pub(crate) fn short_name(node: NodeId, roster: &Roster) -> String {
     let kind = kind_of(node, roster);
     if initial_nodes_of(kind, roster).eq([node]) { kind.to_string() } else { roster.name(node) }

@@ -37,7 +37,7 @@ impl Request {
     }
 
     pub(super) fn encode(&self, port: u16) -> Vec<u8> {
-        // Frameworks with a list of allowed hosts accept the name that a developer's browser sends.
+        // Send `localhost`, as a developer's browser does, to pass a framework's host allowlist.
         let host = format!("localhost:{port}");
         let (method, target, body) = match self {
             Request::Http { method, target, body } => (method, target, body),
@@ -60,7 +60,7 @@ impl Request {
     }
 }
 
-/// Returns HTTP/2's preface, and the frames SETTINGS, HEADERS and DATA with an empty message.
+/// Encodes a gRPC health check: the HTTP/2 preface, then SETTINGS, HEADERS and an empty message.
 fn encode_health_check(host: &str) -> Vec<u8> {
     let mut headers = Vec::new();
     for (name, value) in [
@@ -94,7 +94,7 @@ fn split_url(url: &str) -> Option<(&str, u16, String)> {
     Some((host, port, format!("/{}", target.strip_prefix('/').unwrap_or(target))))
 }
 
-/// Returns the paths, other than `/`, that the probe of a program asks for on one of its `ports`.
+/// Returns the readiness probe's (port, path) pairs whose port is in `ports`. Omits the path `/`.
 pub(super) fn find_health_paths(program: &Program) -> Vec<(u16, String)> {
     let Some(ready) = &program.ready else { return Vec::new() };
     let is_separator = |it: char| it.is_whitespace() || "'\"`();|<>,".contains(it);

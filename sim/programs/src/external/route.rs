@@ -1,4 +1,5 @@
-//! Repeats one request to one node, one at a time and each on a new connection.
+//! A route: one request that is sent to one node repeatedly, each time on a new connection. The
+//! attempts never overlap.
 
 use super::request::Request;
 use crate::address::{PROBE_ADDRESS, probe_id};
@@ -11,7 +12,7 @@ use std::ops::Range;
 const REQUEST_INTERVAL: Span = Span::millis(500);
 /// The interval between bare connections. It is long, since some servers fork and log for each.
 const CONNECT_INTERVAL: Span = Span::secs(2);
-/// The consecutive successes that end an outage. One could miss a bad replica behind a proxy.
+/// Consecutive successes needed to end an outage. Just one could miss a bad replica behind a proxy.
 const RECOVERY_REQUESTS: usize = 10;
 /// How many bytes at the start of a response are kept.
 const PREFIX_SIZE: usize = 1024;
@@ -19,7 +20,7 @@ const PREFIX_SIZE: usize = 1024;
 const NOT_SERVING: &[u8] = &[0, 0, 0, 0, 2, 8, 2];
 const REFUSED: &str = "connection refused";
 
-/// Why the client has a route.
+/// The reason why the external client has a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
     /// An entry of `checks.requests`.
@@ -54,14 +55,14 @@ pub(crate) struct Route {
     pub(super) request: Request,
     /// Whether the port is known to speak the protocol of `request`.
     is_identified: bool,
-    /// When the next request begins, counted from the first boot. `None` is at once.
+    /// When the next request is due, measured from the first boot. `None` means immediately.
     due: Option<Span>,
     attempt: Option<Attempt>,
-    /// The results of the requests. Those before the first that worked are then discarded.
+    /// The results of the requests. When the route first works, earlier results are discarded.
     pub(crate) samples: Vec<Sample>,
     /// The event at which each of `samples` ended.
     pub(crate) events: Vec<EventId>,
-    /// Set once the route has a verdict, to the end time of the faults that the verdict assumes.
+    /// `None` until the route has a verdict. Then, when the faults ended, as of that verdict.
     pub(crate) judged: Option<Time>,
 }
 
@@ -115,7 +116,7 @@ impl Route {
 
     pub(super) fn send_if_due(&mut self, run: &Run, inputs: &mut Vec<Input>) {
         let now = run.cluster().elapsed();
-        // A request that was due while the node was paused has waited in its accept queue.
+        // Measure from the due time: if the node was paused, the request waited in its backlog.
         let sent = self.due.unwrap_or(now);
         if self.attempt.is_some() || now < sent {
             return;
@@ -237,7 +238,7 @@ impl Route {
         self.events.push(squall::current().map_or(EventId::BEGINNING, |it| it.event));
     }
 
-    /// Records the failures since the node went down. A node that is down has no events.
+    /// Records the requests that failed while the node was down, when no event could record them.
     pub(super) fn record_downtime(&mut self, cluster: &ClusterProgress) {
         if let Some(Attempt { sent, .. }) = self.attempt.take() {
             let end = cluster.status_since(self.node).max(sent);
@@ -258,7 +259,7 @@ impl Route {
         self.samples.iter().rev().take_while(is_good).count() >= self.recovery_requests()
     }
 
-    /// Returns the indices of the first outage that goes on for `limit` after the faults.
+    /// Returns the sample indices of the first outage that lasts for `limit` after the faults end.
     pub(crate) fn find_lasting_outage(
         &self,
         faults_end: Time,
@@ -280,7 +281,7 @@ impl Route {
     }
 }
 
-/// A server without the health service still shows that it responds.
+/// Returns a gRPC health check's status. `UNIMPLEMENTED` is no failure, since the server responded.
 fn health_status(call: &Status, received: &[u8]) -> Status {
     match call {
         Status::Failed(error) if error.starts_with("gRPC UNIMPLEMENTED") => {

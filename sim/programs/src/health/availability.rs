@@ -61,7 +61,7 @@ impl<'a> Availability<'a> {
         self.routes.iter().filter(|it| !it.samples.is_empty()).map(summarize).collect()
     }
 
-    /// A route is unavailable from the start of a failed request to that of the next one.
+    /// Measures a route's outages. Each lasts from a failed request until the next one that works.
     fn measure(&self, route: &Route) -> RouteAvailability {
         let (samples, mut first) = (&route.samples, 0);
         let (name, observed) = (self.name(route), self.end.since(samples[0].sent));
@@ -80,7 +80,7 @@ impl<'a> Availability<'a> {
         result
     }
 
-    /// Returns the faults that can affect a route, omitting those of nodes that it never reaches.
+    /// Returns the faults that can affect `route`. Omits faults on nodes that it never reaches.
     fn faults_of(&self, route: &Route) -> std::vec::IntoIter<&Injection> {
         let (nodes, roster) = (self.table.downstream_of(route.node), &self.run.roster);
         let mut faults = Vec::from_iter(&self.faults);
@@ -97,9 +97,9 @@ impl<'a> Availability<'a> {
         matches!(kind, Some(KindSpec::Connection(it)) if it.action == ConnectionAction::Drop)
     }
 
-    /// Returns the fault that most likely made the request `index` fail. In order, it prefers
-    /// faults that do more than delay, were still active, began before the request, have just hit
-    /// the server itself, and are closest in time.
+    /// Returns the fault that most likely made request `index` fail. The criteria, in order: the
+    /// fault is not a mere delay, was still active, began before the request, has just hit the
+    /// server itself, and is closest in time.
     fn preceding_fault(&self, route: &Route, index: usize) -> Option<&Injection> {
         let (previous, failed) = (&route.samples[index.checked_sub(1)?], &route.samples[index]);
         self.faults_of(route).filter(|it| Some(it.at) <= failed.ended).max_by_key(|it| {
@@ -130,7 +130,7 @@ impl<'a> Availability<'a> {
         format!("{text} at {}", format_seconds(fault.at))
     }
 
-    /// Returns the routes that have worked, and then failed for `limit` after the faults.
+    /// Returns the routes that once worked, but kept failing for `limit` after the faults ended.
     pub(super) fn suspects(
         &self,
         config: &Config,
@@ -197,7 +197,7 @@ impl<'a> Availability<'a> {
             let [client, owner] = [stale.client, stale.owner].map(|it| short_name(it, roster));
             sentence += &format!("; {client} still connects to the old address of {owner}");
         }
-        // Unlike other faults, a dropped connection stays broken after the storm.
+        // Also report a later silent drop, since such a connection stays broken after the storm.
         let is_later =
             |it: &Injection| stale.is_none() && fault.is_some_and(|first| first.at < it.at);
         let later = self.faults_of(route).rfind(|it| is_later(it) && self.is_silent_drop(it));
@@ -208,7 +208,7 @@ impl<'a> Availability<'a> {
         );
         let mut failure = PropertyFailure::new("outage", sentence);
         failure.witnesses.extend(fault.into_iter().chain(later).map(|it| it.event));
-        // A trace has a note wherever the result changes.
+        // Use a change of result as the witness, because the trace has a note at each change.
         let change = (first..outage.end).rfind(|it| samples[it - 1].status != samples[*it].status);
         failure
             .witnesses
@@ -221,7 +221,7 @@ impl<'a> Availability<'a> {
         }
     }
 
-    /// Returns the checks that the routes have passed, for use when this is a control run.
+    /// Returns the checks that the routes passed. Used if this is the fault-free control run.
     pub(super) fn passed(&self, timeline: &Timeline, limit: Span) -> Vec<Topic> {
         let mut topics = Vec::new();
         for route in self.checked_routes() {
@@ -240,7 +240,7 @@ impl<'a> Availability<'a> {
         self.checked_routes().find(|it| it.judged.is_none()).map(|it| self.name(it))
     }
 
-    /// Returns true if a request has succeeded. Bare connections count only if all routes are bare.
+    /// Returns true if a request succeeded. A bare connection counts only if no route sends data.
     pub(super) fn has_success(&self) -> bool {
         let has_requests = self.routes.iter().any(|it| !it.is_bare_connection());
         self.routes.iter().any(|it| it.is_bare_connection() != has_requests && has_succeeded(it))
@@ -279,7 +279,8 @@ impl<'a> Availability<'a> {
         Some(format!("`{}` never succeeded ({result}){hint}", self.name(route)))
     }
 
-    /// Warns about a route that never succeeded. With other load, undeclared routes may get 4xx.
+    /// Warns about a route that never succeeded. If the run has other load, a 4xx on an undeclared
+    /// route is acceptable.
     pub(super) fn warning(&self, config: &Config, has_other_load: bool) -> Option<ProtocolWarning> {
         let is_fine = |it: &Route| it.has_worked() && it.origin != Origin::Declared;
         if has_other_load && self.routes.iter().all(is_fine) {
@@ -298,7 +299,7 @@ fn is_required(route: &Route) -> bool {
     route.origin == Origin::Declared || !route.has_worked() && errors.any(is_http_status)
 }
 
-/// Tells the status line of a 5xx from the description of a failed connection.
+/// Returns true if `error` is a 5xx status line, and not the description of a connection failure.
 fn is_http_status(error: &str) -> bool {
     error.starts_with('5')
 }

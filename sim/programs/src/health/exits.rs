@@ -8,7 +8,7 @@ use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{ExitStatus, JobId};
 
-/// The exit of a program that its restart policy allows, or the failure of one of its processes.
+/// A program exit that the restart policy allows, or a failure of one of the program's processes.
 pub(crate) struct UnexpectedExit {
     pub(crate) node: NodeId,
     /// A verb phrase that follows the node's name, such as `ended with status 1`.
@@ -22,9 +22,9 @@ pub(crate) struct UnexpectedExit {
 #[derive(Default)]
 pub(crate) struct Exits {
     unexpected: Vec<(Moment, UnexpectedExit)>,
-    /// For each start of a program, the warning about a process that it has not replaced.
+    /// For each start of a program, a warning about a process that ended and was not replaced.
     missing: VecMap<(NodeId, JobId), (Moment, Waiver, String)>,
-    /// The number of exits and the time of the last, by success, node, name and status.
+    /// Maps (succeeded, node, process name, status) to the exit count and the last exit's time.
     ended: VecMap<(bool, NodeId, String, String), (u64, Time)>,
     /// The nodes whose program has run to a successful end.
     pub(crate) completed: VecSet<NodeId>,
@@ -37,7 +37,7 @@ impl Exits {
         self.unexpected.push((Moment::now(), exit));
     }
 
-    /// Lists the exit of a program that may have been meant as a service.
+    /// Records that a program exited with status 0 like a job, although it may be a service.
     pub(crate) fn count_job(&mut self, node: NodeId) {
         let key = (false, node, "the service".to_string(), "status 0, taken as a job".to_string());
         self.ended.insert(key, (1, Moment::now().at));
@@ -77,7 +77,7 @@ impl Exits {
         (*count, *last_at) = (*count + 1, Moment::now().at);
     }
 
-    /// Returns the ended processes, those with status 0 last.
+    /// Returns the processes that have ended. Those that exited with status 0 come last.
     pub(super) fn list(&self, roster: &Roster) -> Vec<EndedProcess> {
         let mut list = Vec::new();
         for ((_, node, command, status), (count, last_at)) in self.ended.clone() {
@@ -86,7 +86,7 @@ impl Exits {
         list
     }
 
-    /// Returns a warning for each of the first nodes that have unexplained exits.
+    /// Returns one warning per node with unexplained exits, up to `MAX_WARNINGS`.
     pub(super) fn warnings(&self, roster: &Roster, timeline: &Timeline) -> Vec<ProtocolWarning> {
         let describe = |node: NodeId| {
             let name = roster.name(node);

@@ -13,21 +13,21 @@ use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{Input, JobId, ProcessEvent, Request, Response};
 
-/// How long a server may take before it gets a warning.
+/// How long a server may take to answer a probe before a warning is reported.
 const WARNING_TIMEOUT: Span = Span::secs(10);
 
 #[derive(Default)]
 struct NodePorts {
     /// The TCP ports on which the node has listened since its boot.
     listened: VecSet<u16>,
-    /// The commands whose living processes have bound each TCP port.
+    /// Maps each TCP port to the command whose live process has bound it.
     owners: VecMap<u16, JobId>,
 }
 
 #[derive(Default)]
 pub(crate) struct Listeners {
     nodes: VecMap<NodeId, NodePorts>,
-    /// The last read of a built-in client that succeeded.
+    /// The last successful read by a built-in client.
     pub(crate) last_read: Option<Operation>,
 }
 
@@ -52,12 +52,12 @@ impl Listeners {
     }
 }
 
-/// The probes of all ports of a run that has passed.
+/// Probes all ports after a run has passed.
 pub(super) struct PortCheck<'a> {
     pub(super) config: &'a Config,
     /// Whether no fault is active and no node is missing, so that reads must succeed.
     pub(super) is_calm: bool,
-    /// The time within which a declared port must respond. With `None`, it causes no violation.
+    /// The time within which a declared port must respond. If `None`, a failure is no violation.
     pub(super) timeout: Option<Span>,
 }
 

@@ -43,7 +43,7 @@ use squall::prelude::*;
 use squall_tracer::ipc::{Input, Request, Response};
 use timeline::{Moment, Timeline};
 
-/// How many warnings with the same reason a run reports.
+/// The maximum number of warnings with the same reason in one run.
 const MAX_WARNINGS: usize = 3;
 /// The properties that an unreachable server can violate.
 const AVAILABILITY: [&str; 6] =
@@ -57,7 +57,7 @@ const SYMPTOMS_OF_VACUITY: [Waiver; 5] = [
     Waiver::UnservedRoute,
 ];
 
-/// The evidence of a run.
+/// The observations about a run's programs, collected during the run.
 #[derive(Default)]
 pub(crate) struct Health {
     pub(crate) exits: exits::Exits,
@@ -69,7 +69,7 @@ pub(crate) struct Health {
     pub(crate) listeners: listeners::Listeners,
     pub(crate) client_errors: ErrorCounts,
     pub(crate) requests: Requests,
-    /// The kinds that have turned out to only create load.
+    /// The node kinds that were observed to do nothing but generate load.
     pub(crate) load_generators: Vec<String>,
     /// The time of the latest tracer request.
     now: Time,
@@ -174,14 +174,14 @@ pub(crate) fn update_outcome(
         routes_before_faults: table.routes_before(&outcome.strikes),
         ..Observations::default()
     });
-    // An exception in the epilogue is reported with the exit that it causes.
+    // Collect these before the epilogue. An exception there is reported with the exit it causes.
     let panics = run.health().panics.warnings(roster);
     let mut warnings = Vec::new();
     let (findings, unjudged) = Findings::collect(run, (plan, config), &external, &timeline);
     if outcome.ending == Ending::Passed {
         let mut epilogue = Epilogue::new(run, outcome, tracker);
         let result = check_servers(&mut epilogue, plan, config, &table, &timeline);
-        // The death of a program explains the failure of any probe.
+        // If a program died, report that instead of the probe failures that it causes.
         match epilogue.failure.map_or(result, Err) {
             Ok(found) => warnings = found,
             Err(failure) => failure.apply(outcome),
@@ -272,7 +272,8 @@ fn check_servers(
     Ok(warnings)
 }
 
-/// Warns about a server that listens only on loopback, and adds that to availability violations.
+/// Warns about a server that listens only on loopback. If an availability property was violated,
+/// also adds this diagnosis to the violation's message.
 fn diagnose_loopback(
     health: &Health,
     roster: &Roster,

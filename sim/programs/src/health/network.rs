@@ -101,8 +101,8 @@ impl Network {
         matches!(binding, Some(Binding::Loopback { .. }))
     }
 
-    /// Describes the first address that others could not reach because it is a loopback address,
-    /// with all nodes on which that happened.
+    /// Describes the first loopback-only address that others tried to reach, and names all nodes on
+    /// which that happened.
     pub(crate) fn describe_loopback(&self, roster: &Roster) -> Option<String> {
         let mut unreachable = self.bindings.iter().filter_map(|(port, binding)| match binding {
             Binding::Loopback { address, is_wanted: true } => Some((port, *address)),

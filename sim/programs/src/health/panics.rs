@@ -111,7 +111,7 @@ impl Panics {
         });
     }
 
-    /// Forgets the exception that has just ended the process `exited` of `node`.
+    /// Discards the uncaught exception that has just ended process `exited` on `node`.
     pub(crate) fn discard_uncaught(&mut self, node: NodeId, exited: i32) {
         let now = Moment::now().at;
         self.seen.retain(|it| {
@@ -120,8 +120,8 @@ impl Panics {
         });
     }
 
-    /// Discards the recent panics of `node` that were fatal. `of_commands` selects the panics of
-    /// its other commands instead of those of its program.
+    /// Discards the recent panics of `node`, because they were not survived. Applies to the node's
+    /// other commands if `of_commands` is set, and otherwise to its program.
     pub(crate) fn discard_recent(&mut self, node: NodeId, of_commands: bool) {
         let now = Moment::now().at;
         self.seen.retain(|panic| {
@@ -130,8 +130,8 @@ impl Panics {
         });
     }
 
-    /// Reports the first forbidden panic that `node` has survived. Without a node, the run is over,
-    /// and every remaining panic counts.
+    /// Reports the first forbidden panic that `node` has survived. If `node` is `None`, the run is
+    /// over, and every remaining panic counts as survived.
     pub(super) fn report_fatal(&self, node: Option<NodeId>, roster: &Roster, logs: &LogPatterns) {
         let is_candidate = |it: &&Panic| it.is_fatal && node.is_none_or(|node| node == it.node);
         let Some(panic) = self.seen.iter().find(is_candidate) else { return };
@@ -141,7 +141,7 @@ impl Panics {
         }
     }
 
-    /// Returns a warning for each of the first different panics.
+    /// Returns one warning per distinct panic, up to `MAX_WARNINGS`.
     pub(super) fn warnings(&self, roster: &Roster) -> Vec<ProtocolWarning> {
         let keys: Vec<String> = self.seen.iter().map(|panic| normalize(&panic.quote)).collect();
         let mut warnings = Vec::new();
@@ -172,8 +172,8 @@ impl Panic {
     }
 }
 
-/// Recognises the first line of a runtime's report of a panic or an uncaught exception. Returns
-/// whether the message is on a later line, or `None` if `line` begins no report.
+/// Parses the first line of a panic or uncaught-exception report. Returns whether the message
+/// follows on a later line, or `None` if `line` does not start a report.
 fn parse_header(line: &str) -> Option<bool> {
     const MARKERS: [&str; 7] = [
         // Rust, including tokio tasks
@@ -194,7 +194,7 @@ fn parse_header(line: &str) -> Option<bool> {
         return Some(true);
     }
     let continues = line.ends_with(':') || line.starts_with("Exception ignored");
-    // The report can follow an unterminated line. Python's names of threads are `Thread-1 (f)`.
+    // The report may start mid-line, after other output. Python names threads like `Thread-1 (f)`.
     let is_python_thread = continues
         && line.split_once("Exception in thread ").is_some_and(|(before, name)| {
             before.is_empty() || name.starts_with("Thread-") || !has_log_level(before)

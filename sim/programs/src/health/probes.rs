@@ -1,4 +1,4 @@
-//! Opens new connections to a server in the epilogue, with or without a request.
+//! Probes a server after the run (in the epilogue), on new connections, with or without a request.
 
 use crate::address::{PROBE_ADDRESS, probe_id};
 use crate::host::Epilogue;
@@ -8,7 +8,7 @@ use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, TapEnd};
 use std::fmt::{self, Display};
 
 pub(super) const RETRY_INTERVAL: Span = Span::millis(500);
-/// How long a probe without a request waits before it sends a line break, for `TCP_DEFER_ACCEPT`.
+/// A probe without a request sends a line break after this long, in case of `TCP_DEFER_ACCEPT`.
 const DEFERRAL_WAIT: Span = Span::secs(1);
 
 /// Why an attempt of a probe has failed.

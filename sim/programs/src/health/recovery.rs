@@ -1,5 +1,5 @@
-//! `checks.responds_within`: after the faults and `recovers_within`, each route that has succeeded
-//! before responds in time, and not only with failures.
+//! Implements `checks.responds_within`. Once `recovers_within` has passed after the faults, each
+//! route that succeeded earlier must respond in time, and not only with failures.
 
 use super::probes::Probe;
 use super::{LateFailure, Timeline};
@@ -44,7 +44,7 @@ impl Attempt {
     }
 }
 
-/// The requests to a route from its first success on, in the order in which they were sent.
+/// The requests to a route since its first success, in the order in which they were sent.
 #[derive(Default)]
 struct History<'t> {
     attempts: Vec<Attempt>,
@@ -63,7 +63,7 @@ impl History<'_> {
     }
 }
 
-/// Why the drivers must keep sending requests. Later variants need them for longer.
+/// Why the drivers must keep sending requests. The variants are ordered by the time they need.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Demand {
     #[default]
@@ -96,7 +96,7 @@ impl ResponseLimits {
         histories.values().map(demand).max().unwrap_or_default()
     }
 
-    /// Judges every route, and repeats the `GET` of one that is not known to work. Returns a
+    /// Judges every route. If a route is not known to work, repeats its `GET` first. Returns a
     /// description of the first route that has no verdict.
     pub(super) fn check(
         self,
@@ -203,7 +203,7 @@ impl ResponseLimits {
         ))
     }
 
-    /// Returns the routes to check. An open request counts if it was overdue at `end`.
+    /// Returns each route's history. An unanswered request counts if it was overdue at `end`.
     fn histories<'t>(
         self,
         run: &'t Run,

@@ -6,7 +6,7 @@ use squall::prelude::NodeId;
 use squall::sorted::VecMap;
 use squall_tracer::ipc::{JobId, Output, Stream};
 
-/// A line without an end is cut at this length.
+/// An unterminated line is split once it exceeds this length.
 const MAX_LINE_BYTES: usize = 1 << 14;
 
 #[derive(Default)]

@@ -11,9 +11,9 @@ use std::ops::Range;
 /// How many lines of a long trace are shown from its start, and from its end. Go and Java print the
 /// failing frame first, and Python prints it last.
 const HEAD_AND_TAIL: (usize, usize) = (28, 12);
-/// How many lines before its first frame a trace can begin.
+/// The maximum number of lines between the start of a trace and its first frame.
 const HEADER_LINES_MAX: usize = 10;
-/// Texts that occur in the first line of a trace.
+/// Substrings that identify the first line of a trace.
 const HEADERS: [&str; 9] = [
     "panic: ",
     "panic serving ",
@@ -25,7 +25,7 @@ const HEADERS: [&str; 9] = [
     "Sanitizer: ",
     "WARNING: DATA RACE",
 ];
-/// The starts of the unindented lines that join the parts of one trace.
+/// Prefixes of the unindented lines that connect the parts of one trace.
 const CONNECTIVES: [&str; 9] = [
     "goroutine ",
     "Goroutine ",
@@ -40,7 +40,7 @@ const CONNECTIVES: [&str; 9] = [
 
 /// A panic or an exception, with its frames.
 pub(super) struct StackTrace<'a> {
-    /// The event with which the excerpt shows the trace.
+    /// The event under which the excerpt shows the trace.
     pub(super) anchor: EventId,
     /// Each line, with the event during which it was printed.
     pub(super) lines: Vec<(EventId, &'a str)>,
@@ -61,8 +61,8 @@ impl StackTrace<'_> {
     }
 }
 
-/// Returns the traces in the order of the run. A trace is shown with the event `violation` if it
-/// was partly printed during that event, and otherwise with its first event.
+/// Returns the traces in chronological order. A trace's anchor is `violation` if any of its lines
+/// was printed during that event. Otherwise it is the event of the trace's first line.
 pub(super) fn find_stack_traces(
     events: &BTreeMap<EventId, BufferedEvent>,
     violation: EventId,
@@ -111,14 +111,14 @@ fn find_ranges(lines: &[&str]) -> Vec<Range<usize>> {
     ranges
 }
 
-/// Returns the index after the last line of the trace that has a frame at `first_frame`.
+/// Returns the exclusive end index of the trace whose first frame is at `first_frame`.
 fn find_end(lines: &[&str], first_frame: usize) -> usize {
     let (mut end, mut expects_message) = (first_frame, false);
     for (at, line) in lines.iter().enumerate().skip(first_frame) {
         // Python prints the exception after its frames.
         let is_message = !is_indented(line) && std::mem::take(&mut expects_message);
         expects_message |= line.trim_start().starts_with("File \"");
-        // Python's `Traceback` continues a trace only after a line that joins two exceptions.
+        // An adjacent header starts a new trace. Python chains tracebacks with a connective line.
         let is_next_trace = is_header(line) && !is_indented(line) && at == end;
         if !is_message && (is_next_trace || !is_joining_line(lines, at)) {
             break;
@@ -130,7 +130,7 @@ fn find_end(lines: &[&str], first_frame: usize) -> usize {
     end
 }
 
-/// Returns true if the line at `at` can be inside a trace without being its message.
+/// Returns true if line `at` is a part of a trace other than its message, such as a frame.
 fn is_joining_line(lines: &[&str], at: usize) -> bool {
     let line = lines[at];
     // Go prints a function's name unindented, above its location.

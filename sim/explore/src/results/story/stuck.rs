@@ -1,5 +1,5 @@
-//! Finds the event that left a system stuck, for a liveness failure whose only evidence is an
-//! operation that did not succeed. That operation often begins long after the damage.
+//! Finds the event that left a system stuck. The only evidence of a liveness failure may be an
+//! operation that did not succeed, and that operation often begins long after the real cause.
 
 use super::index::EventIndex;
 use super::record::BufferedEvent;
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// The built-in properties that require operations to succeed.
 const AVAILABILITY_PROPERTIES: [&str; 4] = ["progress", "service", "serves", "final-reads"];
 
-/// A client's operations that failed in a row, up to the witness of the violation.
+/// One client's consecutive failed operations, ending with the violation's witness.
 pub(super) struct Outage {
     /// The invocation of the last operation that succeeded before the outage.
     last_success: EventId,
@@ -53,8 +53,8 @@ fn key(call: &OperationRecord, with_kind: bool) -> (Option<&str>, Option<&str>) 
 }
 
 impl Outage {
-    /// Returns the outage's likely cause: its last lasting state change or its first fault,
-    /// whichever is later.
+    /// Returns the outage's likely cause: the last lasting state change, or the fault at the start
+    /// of the outage, whichever is later.
     pub(super) fn find_cause(&self, index: &EventIndex<'_>) -> Option<EventId> {
         self.last_lasting_change(index).max(self.first_fault(index))
     }
@@ -69,8 +69,8 @@ impl Outage {
         before.last().or(after.first()).copied()
     }
 
-    /// Ignores the fields that still change in the second half of the outage, such as the term
-    /// during endless elections, and the changes that later requests make.
+    /// Returns the last state change that persisted. Ignores changes made by later requests, and
+    /// fields that still change in the outage's second half, such as the term in endless elections.
     fn last_lasting_change(&self, index: &EventIndex<'_>) -> Option<EventId> {
         let mut last_changes: BTreeMap<(Option<NodeId>, &str), EventId> = BTreeMap::new();
         for (id, event) in index.handlers().filter(|(id, _)| *id <= index.violation.event) {
@@ -86,7 +86,7 @@ impl Outage {
                 && event.at <= middle
                 && event.kind != EventKind::Start { restarts: 0 }
                 && !self.is_later_request(event)
-                // A program that becomes ready again is recovering.
+                // For programs, count only role changes. Becoming ready again is not a cause.
                 && !(index.has_programs && event.role_change.is_none())
         };
         last_changes.into_values().filter(is_cause).max()

@@ -1,4 +1,4 @@
-//! Finds requests between real programs that arrive more often than clients have asked for them.
+//! Finds surplus requests: a real program receives a request more often than clients invoked it.
 //!
 //! When many operations wait for one server, their requests share segments and causes, so that no
 //! retry can be attributed to its operation. Counting the requests needs no attribution.
@@ -18,7 +18,7 @@ const DELIVERIES_MAX: usize = 5;
 /// The recipient and the text of a request.
 type Request<'a> = (NodeId, &'a str);
 
-/// Returns the events of each operation with a surplus request before `end`, latest first.
+/// Returns one list of events per operation that has a surplus request before `end`, latest first.
 pub(super) fn find_surplus_requests(index: &EventIndex<'_>, end: EventId) -> Vec<Vec<EventId>> {
     let earlier = || index.history.iter().filter(|call| call.invoked < end);
     let (mut seen, mut found) = (Vec::new(), Vec::<Vec<EventId>>::new());
@@ -35,8 +35,9 @@ pub(super) fn find_surplus_requests(index: &EventIndex<'_>, end: EventId) -> Vec
     found
 }
 
-/// Matches deliveries one-to-one with the identical `calls`, and finds the last unmatched one. For
-/// the oldest call then pending, returns its deliveries (latest first) and its invocation.
+/// Pairs each delivery of a request with one of `calls`, which are identical operations. The last
+/// unpaired delivery counts as a retry of the oldest call that was then pending. Returns the
+/// deliveries during that call (latest first), followed by the call's invocation.
 fn find_surplus(
     index: &EventIndex<'_>,
     calls: &[&OperationRecord],
@@ -63,7 +64,7 @@ fn find_surplus(
     Some(during.take(DELIVERIES_MAX).chain([retried.invoked]).collect())
 }
 
-/// Returns the request that `calls` usually cause, recognised by containing their last argument.
+/// Returns the request that `calls` most often cause. It must contain the calls' last argument.
 fn usual_request<'a>(index: &EventIndex<'a>, calls: &[&OperationRecord]) -> Option<Request<'a>> {
     let argument = tokens(&calls.first()?.operation).skip(1).last()?;
     let first_request = |call: &&OperationRecord| {

@@ -40,7 +40,7 @@ pub struct Gap {
     /// Whether the gap is a warning that `checks.deny` turns into a failure.
     #[doc(hidden)]
     pub is_denied: bool,
-    /// Whether individual runs raised the warning. `label` is then its code.
+    /// Whether the gap is a warning from individual runs. If so, `label` is the warning's code.
     #[doc(hidden)]
     pub is_run_warning: bool,
     /// The number of runs that had the gap. Earlier releases did not store it for warnings.
@@ -92,7 +92,7 @@ impl Gap {
         Gap { is_vacuous: true, fix: fix.map(String::from), waiver, ..Gap::warning(label, problem) }
     }
 
-    /// Returns `vacuous`, `warning`, or `not checked` for a note in a summary of release 0.1.3.
+    /// Returns `vacuous` or `warning`. A note from a summary of release 0.1.3 gives `not checked`.
     #[must_use]
     pub fn severity(&self) -> &'static str {
         if self.is_vacuous {
@@ -104,7 +104,7 @@ impl Gap {
         }
     }
 
-    /// Returns the heading of the gap in a report: `denied`, or else its severity.
+    /// Returns the gap's heading in a report: `denied` if it is denied, and otherwise its severity.
     #[doc(hidden)]
     #[must_use]
     pub fn heading(&self) -> &'static str {
@@ -118,7 +118,7 @@ impl Gap {
         self.is_vacuous || self.is_denied
     }
 
-    /// A requirement that the scenario states itself, such as `checks.sometimes`, has no code.
+    /// Returns `None` for the scenario's own requirements, such as `checks.sometimes`.
     fn code(&self) -> Option<&str> {
         if self.is_run_warning { Some(&self.label) } else { self.waiver.map(Waiver::name) }
     }
@@ -171,7 +171,7 @@ pub struct IntentCoverage {
     /// Number of runs that had each code of `warnings`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     warning_runs: BTreeMap<String, u64>,
-    /// Number of runs that had `no-packets`, in a file of a release without `warning_runs`.
+    /// Number of runs with the warning `no-packets`. Only files that predate `warning_runs` set it.
     #[serde(default, skip_serializing_if = "is_zero")]
     runs_without_packets: u64,
     /// What the crashes of real programs lost.
@@ -306,7 +306,7 @@ impl IntentCoverage {
         let waiver = if is_vacuous { Waiver::NoFaults } else { Waiver::UnusedFaults };
         let mut gaps = Vec::new();
         for (source, obstacle) in &self.intent.faults {
-            // A random fault that found nothing to act on may find something with another seed.
+            // A random fault that found no target may still find one with another seed.
             let is_optional = only_obstructed || (Intent::is_chaos_source(source) && !is_vacuous);
             let may_be_injected = is_optional && obstacle.is_none();
             if self.injected.contains_key(source) || may_be_injected || is_listed(source) {
@@ -500,7 +500,7 @@ impl Coverage {
         gaps.iter_mut().for_each(|gap| gap.runs = Some(self.runs));
         let mut gaps = self.apply_allow_and_deny(gaps);
         if let Some(untested) = self.untested_gap(all_passed) {
-            // Warnings about parts of the test add nothing if the whole test is missing.
+            // If the runs tested nothing at all, warnings about individual gaps are redundant.
             gaps.retain(|gap| gap.is_vacuous);
             gaps.insert(0, untested);
         }

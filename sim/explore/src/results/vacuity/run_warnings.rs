@@ -1,4 +1,4 @@
-//! Counts the warnings of individual runs. Runs that all say that they tested nothing are vacuous.
+//! Counts the warnings of individual runs. If every run tested nothing, the set is vacuous.
 
 use super::{Coverage, FinishedRun, Gap, IntentCoverage, record_skip_reason};
 use squall_engine::scenario::{Severity, Waiver};
@@ -56,13 +56,13 @@ impl Coverage {
         self.apply_allow_and_deny(warnings.unwrap_or_default())
     }
 
-    /// Returns a gap if none of several passing runs tested anything, or if most were discarded.
-    /// The gap has the most frequent reason.
+    /// Returns a gap if there are several runs, all passed, and either none tested anything or most
+    /// were discarded. The gap reports the most frequent reason.
     pub(super) fn untested_gap(&self, all_passed: bool) -> Option<Gap> {
         let mut reasons = self.run_warnings();
         reasons.retain(is_untested);
-        // `checks.sometimes` checks programs even if they have no traffic. Every generated
-        // scenario has `restart`, which only shows that a fault took effect.
+        // Ignore `no-packets` if `checks.sometimes` is set, since that check needs no traffic.
+        // `restart` does not count: all generated scenarios have it, and it only confirms a fault.
         if self.reached.iter().any(|(name, seen)| seen.asked && name != "restart") {
             reasons.retain(|reason| reason.waiver != Some(Waiver::NoPackets));
         }

@@ -1,16 +1,16 @@
-//! How often the variants of a repro failed, and how many passes it takes to rule that rate out.
+//! The failure rate of a repro's variants, and the number of passing runs needed to show a fix.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The probability that a stored bound exceeds the true rate.
+/// The accepted probability that a stored lower bound exceeds the true failure rate.
 const BOUND_RISK: f64 = 0.04;
-/// The probability that all required variants pass although they fail at the bound's rate.
+/// The accepted probability that all required variants pass by luck, if the rate equals its bound.
 const MISS_RISK: f64 = 0.01;
 /// Bounds are multiples of `1 / BOUND_STEPS`, which limits the required passes to 4,603.
 const BOUND_STEPS: u32 = 1_000;
-/// The most runs in a measurement.
+/// The maximum number of runs in a measurement.
 pub(crate) const MEASURED_RUNS_MAX: u32 = 2_000;
 
 /// A way to derive variants from a repro. Every variant has a new seed.
@@ -50,7 +50,7 @@ pub struct FailureRate {
 }
 
 impl FailureRate {
-    /// The confidence with which [`FailureRate::required_passes`] shows a fix.
+    /// The confidence that a bug is fixed after [`FailureRate::required_passes`] variants pass.
     pub const CONFIDENCE: f64 = 1.0 - (BOUND_RISK + MISS_RISK);
 
     /// Computes a lower bound on the failure rate. Returns `None` if that bound is zero.
@@ -75,14 +75,14 @@ impl FailureRate {
         Some(FailureRate { family, runs, failing, at_least })
     }
 
-    /// Returns true if the counts support the bound.
+    /// Returns true if `failing` and `runs` justify the bound `at_least`.
     pub(super) fn is_valid(&self) -> bool {
         let lowest = 1.0 / f64::from(BOUND_STEPS);
         FailureRate::new(self.family, self.failing, self.runs)
             .is_some_and(|derived| (lowest..=derived.at_least).contains(&self.at_least))
     }
 
-    /// Returns the number of passes without a failure that rule out the measured rate.
+    /// Returns how many variants must pass, with no failure, to rule out the measured rate.
     #[must_use]
     pub fn required_passes(&self) -> u32 {
         (MISS_RISK.ln() / (1.0 - self.at_least).ln()).ceil() as u32

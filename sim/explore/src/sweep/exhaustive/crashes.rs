@@ -1,5 +1,5 @@
-//! Lists the deviations of a search that only crashes nodes: that of real programs, or one whose
-//! options select nodes.
+//! Lists the deviations of a search that only injects crashes. Such a search is used for real
+//! programs, and whenever `crash_nodes` is set.
 
 use super::ExhaustiveOptions;
 use super::choices::{Choice, Course, PROMPT_DOWNTIME, Position};
@@ -15,7 +15,7 @@ use squall_engine::sim::ChoicePoint;
 use squall_engine::units::{Span, SpanRange};
 use std::collections::BTreeSet;
 
-/// The name of the first crash in a plan. It keys the random stream of a Rust node's crash.
+/// The name of a plan's first crash. For a Rust node, it also selects the crash's random stream.
 pub(in crate::sweep) const FAULT_NAME: &str = "crash-point";
 /// How long a Rust node stays down.
 const DOWNTIME: Span = Span::secs(1);
@@ -28,7 +28,7 @@ pub(super) struct CrashChoices {
     nodes: Vec<NodeId>,
     /// The time before the calm of the base run.
     storm: Span,
-    /// For real programs, the largest number of power losses at one point.
+    /// The maximum number of power-loss outcomes per crash point. `None` for Rust nodes.
     limit: Option<u32>,
     keeps_duplicates: bool,
     has_clients: bool,
@@ -43,7 +43,7 @@ pub(super) struct CrashList {
     pub(super) skipped: Vec<CrashPointResult>,
 }
 
-/// The first attempt at a step, which is the only one that a plan can name.
+/// A node's first attempt at a step. A plan cannot refer to later attempts at the same step.
 pub(in crate::sweep) struct FirstAttempt {
     /// The index of the choice point.
     index: usize,
@@ -88,8 +88,8 @@ impl CrashChoices {
         })
     }
 
-    /// Returns the crash points that a run of real programs must record: those of the base run, or
-    /// those after the crash `last`.
+    /// Returns which crash points a run of real programs must record. The base run records all of
+    /// them. A run with the crash `last` records only the crashed node's later points.
     pub(super) fn survey(&self, last: Option<&Choice>) -> Option<CrashSurvey> {
         let mut survey = CrashSurvey::default();
         (survey.limit, survey.nodes) = (self.limit?, self.nodes.clone());
@@ -101,8 +101,8 @@ impl CrashChoices {
         Some(survey)
     }
 
-    /// Extends the storm of real programs after a crash at `at`, so that the recovery can crash
-    /// too. At least half the length of the base run's storm then remains.
+    /// For real programs, extends the storm after a crash at `at`, so that the node can crash again
+    /// while it recovers. At least half of the base run's storm duration remains after `at`.
     pub(super) fn leave_time_for_recovery(&self, plan: &mut Plan, at: Time) {
         let (at, scenario) = (at.since(Time::ZERO), &mut plan.scenario);
         let storm = scenario.duration.saturating_sub(scenario.calm);
@@ -113,8 +113,8 @@ impl CrashChoices {
         }
     }
 
-    /// Lists the crashes of a run from `first` on. After an earlier crash of a real program, these
-    /// are the crashes during its recovery.
+    /// Lists the possible crashes in a run, starting at `first`. If a real program has already
+    /// crashed, lists only the crashes during its recovery.
     pub(super) fn list(
         &self,
         (plan, course): (&Plan, &Course),
@@ -151,8 +151,8 @@ impl CrashChoices {
         list
     }
 
-    /// Returns true if a restarted program is ready, and a client has been served since. Without a
-    /// readiness condition and clients, the recovery lasts until the calm.
+    /// Returns true if a restarted program is ready, and a client has been served since. With
+    /// neither a readiness condition nor clients, the recovery lasts until the calm.
     fn has_recovered(&self, point: &CrashPoint, acknowledged_at_restart: u64) -> bool {
         if self.has_clients {
             point.states.is_ready != Some(false) && point.acknowledged > acknowledged_at_restart
@@ -161,7 +161,7 @@ impl CrashChoices {
         }
     }
 
-    /// Adds the states of a point whose keys are not in `seen`.
+    /// Adds the crash states of `point` to `list`, except for duplicates of those in `seen`.
     fn add_states(
         &self,
         index: usize,
@@ -217,7 +217,7 @@ impl CrashChoices {
     }
 }
 
-/// Returns the crash points that a plan can name, each with its index among the choice points.
+/// Returns the crash points that a plan can refer to, each with its index in `course.points`.
 fn nameable_points(course: &Course) -> impl Iterator<Item = (usize, &CrashPoint)> {
     let steps: Vec<usize> = first_attempts(&course.points).iter().map(|it| it.index).collect();
     course.points.iter().enumerate().filter_map(move |(index, point)| {
@@ -228,7 +228,7 @@ fn nameable_points(course: &Course) -> impl Iterator<Item = (usize, &CrashPoint)
     })
 }
 
-/// Sorts results by node, in the order of `nodes`, and by step. Keeps the worst one of each step.
+/// Sorts results by node (in the order of `nodes`), then by step. Keeps each step's worst result.
 pub(super) fn merge_by_step(results: &mut Vec<CrashPointResult>, nodes: &[String]) {
     let rank = |result: &CrashPointResult| match result.judgement {
         _ if result.skipped.is_some() => 4,

@@ -18,8 +18,8 @@ pub(in crate::sweep) enum Deviation {
     Partition { node: String, step: u64, side: Vec<String> },
     /// `node` crashes just before one of its steps.
     Crash { node: String, step: u64, crash: Crash },
-    /// A real program crashes just before a step, or at the time `at`, which is between that step
-    /// and the previous one. `outcome` selects a power loss.
+    /// A real program crashes just before `step`. If `at` is set, it crashes at that time, between
+    /// `step` and the previous step. `outcome` selects the disk state after a power loss.
     ProgramCrash {
         node: String,
         step: u64,
@@ -88,7 +88,7 @@ fn extend_calm(plan: &mut Plan, at: Span, calm: Span) {
     postpone_phases(plan, at, extra);
 }
 
-/// Adapts the workload's phases to `extra` time that is inserted at `at`.
+/// Postpones or lengthens the workload's phases when `extra` time is inserted at `at`.
 pub(super) fn postpone_phases(plan: &mut Plan, at: Span, extra: Span) {
     for phase in &mut plan.workload.phases {
         if phase.at >= at {

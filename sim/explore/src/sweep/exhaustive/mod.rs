@@ -42,10 +42,10 @@ pub struct ExhaustiveOptions {
     pub bound: u32,
     /// If set, the only deviations are crashes of these nodes.
     pub crash_nodes: Option<Vec<String>>,
-    /// The largest number of power losses to try at one crash point of a real program.
+    /// The maximum number of power-loss outcomes to try at one crash point of a real program.
     pub crash_states: u32,
-    /// Whether to try a crash state although an earlier one has the same disk and the same
-    /// acknowledged operations.
+    /// Whether to try duplicate crash states. A state is a duplicate if an earlier state has the
+    /// same disk and the same acknowledged operations.
     pub keeps_duplicates: bool,
 }
 
@@ -75,8 +75,8 @@ pub fn sweep_exhaustively(
     Ok(search_exhaustively(sweep, seeds, &options, host, on_progress)?.0)
 }
 
-/// Like [`sweep_exhaustively`], with more settings. If they select nodes, this also returns the
-/// worst result at each crash point of a base run, even if that run fails.
+/// Like [`sweep_exhaustively`], but takes `options`. If `options.crash_nodes` is set, this also
+/// returns the worst result at each crash point of a base run, even if the base run fails.
 ///
 /// # Errors
 /// See [`sweep_exhaustively`].
@@ -145,7 +145,7 @@ impl Search<'_> {
         self.stop.load(Ordering::Relaxed) || self.host.enough()
     }
 
-    /// Returns true if the runs with this number of deviations are listed by crash point.
+    /// Returns true if runs with this many deviations go into the table of crash points.
     fn lists_points(&self, deviations: u32) -> bool {
         deviations == 1 && self.options.crash_nodes.is_some()
     }

@@ -18,7 +18,7 @@ pub(super) struct Batch {
     excluded: BTreeMap<String, u64>,
     /// The first failure of each group and length. Its `runs` counts the others too.
     failures: BTreeMap<(String, u64), (Finding, Plan)>,
-    /// The result for the table of crash points, if this is a single run with one crash.
+    /// The row for the table of crash points. Set only if the batch is one run with one crash.
     pub(super) point: Option<CrashPointResult>,
     pub(super) recovery: CrashCounts,
     /// Whether all of the runs were tried.
@@ -182,7 +182,7 @@ impl Results {
     }
 }
 
-/// Returns the result of the run `node`, whose only deviation is `choice`, if that is a crash.
+/// Returns the result of the run `node` if its only deviation, `choice`, is a crash.
 pub(super) fn crash_point_result(choice: &Choice, node: &Node) -> Option<CrashPointResult> {
     let (name, step) = choice.deviation.crash_point()?;
     Some(CrashPointResult {

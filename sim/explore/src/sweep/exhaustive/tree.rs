@@ -40,7 +40,7 @@ enum Rules {
 }
 
 impl Tree {
-    /// Executes a seed's base run. For real programs, a `bound` of 0 makes it the only run.
+    /// Executes a seed's base run. If `bound` is 0, real programs record no crash points.
     pub(super) fn new(
         (variant, seed): (&Variant<'_>, u64),
         (options, bound): (&ExhaustiveOptions, u32),
@@ -87,7 +87,7 @@ impl Tree {
 
     /// Returns the number of operations that the base run begins in the calm.
     pub(super) fn operations_in_calm(&self) -> u64 {
-        // The final reads come after the planned end.
+        // Stop at the planned end, to exclude the final reads.
         let end = Time::ZERO + self.root.run.plan.scenario.duration;
         let events = self.root.course.events.iter().take_while(|event| event.at < end);
         let kinds = events.map(|event| event.kind);

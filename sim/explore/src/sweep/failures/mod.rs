@@ -1,5 +1,5 @@
-//! The subdirectory `failures` of a sweep: a repro of each failing run, and an index that also
-//! counts the traits of failing and passing runs.
+//! A sweep's `failures` subdirectory. It holds a repro of each failing run, and an index. The index
+//! also counts traits (such as faults or log lines) of failing and passing runs.
 //!
 //! Invariant: the stored runs do not depend on the order in which runs end.
 
@@ -25,7 +25,7 @@ pub const DIRECTORY: &str = "failures";
 const INDEX_FILE: &str = "index.json";
 /// The maximum number of stored runs per group: (unexpected failure, expected failure).
 const STORED_MAX: (usize, usize) = (500, 10);
-/// Rust protocols run too fast to count every passing run, so only the first seeds are counted.
+/// For Rust protocols, only this many seeds have their passes counted. Counting all is too slow.
 const COUNTED_SEEDS: u64 = 10_000;
 
 /// The contents of the index file.
@@ -83,7 +83,7 @@ fn key_of(finding: &Finding) -> GroupKey {
 }
 
 impl FailureIndex {
-    /// Reads the index of the sweep directory `dir`. That of an older sweep is empty.
+    /// Reads the index of the sweep directory `dir`. Returns an empty index if there is none.
     ///
     /// # Errors
     /// Returns a message if the index exists, but is unreadable or invalid.
@@ -111,7 +111,7 @@ impl FailureIndex {
         self.parts(group).flat_map(|stored| &stored.runs)
     }
 
-    /// Returns what a group's failing runs have in common, or nothing if there are too few.
+    /// Returns the traits that a group's failing runs share, or nothing if the runs are too few.
     #[must_use]
     pub fn common_traits(&self, group: &Finding) -> Vec<CommonTrait> {
         let mut failing = TraitCounts::default();
@@ -184,7 +184,7 @@ impl FailureStore {
         })
     }
 
-    /// Adds the counts of the sweep directory `shard`, and those of its repros that still exist.
+    /// Merges in the sweep directory `shard`: adds its counts, and copies its remaining repros.
     pub fn add_shard(&self, shard: &Path) -> Result<(), String> {
         let FailureIndex { passes, groups, .. } = FailureIndex::read(shard)?;
         for (scenario, traits) in passes {

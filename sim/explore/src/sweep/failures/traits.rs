@@ -1,4 +1,4 @@
-//! Finds what the failing runs of a group have in common, and passing runs mostly lack.
+//! Finds the traits that a group's failing runs share and that most passing runs lack.
 
 use crate::FinishedRun;
 use serde::{Deserialize, Serialize};
@@ -6,12 +6,12 @@ use squall_check::markup::format_number;
 use squall_engine::sorted::{VecMap, VecSet, sort_small_by_key};
 use std::fmt;
 
-/// The number of different traits that are counted for one set of runs.
+/// The maximum number of distinct traits that are counted for one set of runs.
 const TRAITS_MAX: usize = 20_000;
 const FAILURES_MIN: u64 = 3;
 /// The largest p-value at which a difference counts as significant.
 const SIGNIFICANCE: f64 = 0.005;
-/// The maximum number of listed traits. It applies separately to log templates and to the rest.
+/// The maximum number of traits to list. Log templates and other traits each get this many.
 const LISTED_MAX: usize = 4;
 
 /// A fact about a run.
@@ -48,7 +48,7 @@ pub struct TraitCounts {
     runs: u64,
     /// Sorted by trait.
     counts: Vec<(Trait, u64)>,
-    /// Whether some traits were not counted, so that the absence of one proves nothing.
+    /// Whether some traits were not counted. If so, a missing trait may still have occurred.
     is_partial: bool,
     /// Whether a run had operations, but no history that lists them.
     lacks_history: bool,
@@ -57,14 +57,14 @@ pub struct TraitCounts {
 /// A trait that is much more frequent in a group than in passing runs.
 #[derive(Clone, Debug)]
 pub struct CommonTrait {
-    /// Such as `Defragment, then a crash fault`.
+    /// The trait as text, such as `Defragment, then a crash fault`.
     pub description: String,
-    /// Such as `9 of 9 failures, 6 of 129 passes`.
+    /// How often the trait occurred, such as `9 of 9 failures, 6 of 129 passes`.
     pub counts: String,
 }
 
 impl TraitCounts {
-    /// Collects a run's traits. Uses its history only if passing runs have one (`has_history`).
+    /// Collects a run's traits. Ignores its history unless passing runs have one (`has_history`).
     pub(super) fn of_run(run: &FinishedRun, has_history: bool) -> TraitCounts {
         let outcome = &run.report.outcome;
         let faults = || outcome.strikes.iter().filter(|fault| fault.skipped.is_none());
@@ -129,8 +129,8 @@ impl TraitCounts {
         self.runs > 0 && !self.is_partial && self.count(&Trait::Template(template.into())) == 0
     }
 
-    /// Returns the traits of at least half of these runs that are much rarer among `passes`, the
-    /// most significant first. Lines that only repeat the failure's `cause` are left out.
+    /// Returns the traits that occur in at least half of these runs but are much rarer in `passes`,
+    /// most significant first. Omits log lines that only repeat the failure's `cause`.
     pub(super) fn compare(&self, passes: &TraitCounts, cause: &str) -> Vec<CommonTrait> {
         let mut found = Vec::new();
         for (key, failing) in &self.counts {
@@ -159,7 +159,7 @@ impl TraitCounts {
                 found.extend((chance <= SIGNIFICANCE).then_some((chance, key, own)));
             }
         }
-        // Positive floats are ordered as their bits are.
+        // Positive floats sort in the same order as their bit patterns.
         sort_small_by_key(&mut found, |it| it.0.to_bits());
         let listed = [false, true].into_iter().flat_map(|is_template| {
             let kind =
@@ -176,7 +176,7 @@ impl TraitCounts {
     }
 }
 
-/// Go does not indent the functions of a stack trace, so unlike other frames they have templates.
+/// Recognises a line of a Go stack trace. These become log templates because they are not indented.
 fn is_go_frame(template: &str) -> bool {
     let function = template.split_once('(').map(|(function, _)| function);
     function.is_some_and(|it| it.contains('.') && !it.contains(' '))
@@ -185,15 +185,14 @@ fn is_go_frame(template: &str) -> bool {
         || template.starts_with("created by ")
 }
 
-/// Returns true if the share of failures is at least one and a half times that of passes. Both
-/// pairs hold a number of failures and a number of passes.
+/// Returns true if `part` covers at least 1.5 times as large a share of the failures in `all` as of
+/// the passes. Each pair is (failures, passes).
 fn is_much_more_frequent(part: (u64, u64), all: (u64, u64)) -> bool {
     let share = |part: u64, all: u64| part as f64 / all as f64;
     part.0 <= all.0 && share(part.0, all.0) >= 1.5 * share(part.1, all.1)
 }
 
-/// Returns the one-sided p-value of Fisher's exact test. The pairs are those of
-/// [`is_much_more_frequent`].
+/// Returns the one-sided p-value of Fisher's exact test. Each pair is (failures, passes).
 fn fisher_exact(part: (u64, u64), all: (u64, u64)) -> f64 {
     let ln_choose =
         |n: u64, k: u64| (0..k).map(|i| ((n - i) as f64 / (i + 1) as f64).ln()).sum::<f64>();

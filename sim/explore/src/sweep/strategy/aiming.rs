@@ -49,7 +49,8 @@ pub(super) fn aim(
     let (watched, target, count) = if has_budget && !has_exempt_nodes {
         (moment.node_kind.as_deref(), TRIGGER_NODE, moment.count)
     } else if has_exempt_nodes && moment.trigger.assertion.is_some() {
-        // An assertion may fire on a client program, and SDKs report it only once per process.
+        // Trigger on the first hit on any node. An assertion may fire on a client program, and SDKs
+        // report it only once per process.
         (None, first.node, 1)
     } else {
         (Some(first.node), TRIGGER_NODE, moment.count.div_ceil(2))

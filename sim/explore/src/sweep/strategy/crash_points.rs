@@ -1,4 +1,4 @@
-//! The crash points of the exhaustive search as a [`Strategy`], with one random outcome at each.
+//! A [`Strategy`] that tries the exhaustive search's crash points, each with one random outcome.
 
 use super::{RunFeedback, Strategy, Task};
 use crate::exec::panics;
@@ -58,8 +58,8 @@ impl CrashPoints {
         &self.points
     }
 
-    /// Runs `base`, and lists the steps of the nodes. Each node also gets a step that it never
-    /// reaches, so that the sweep reports an unknown node, or an error or failure of the base run.
+    /// Runs `base` and lists each node's steps, plus one step that the node never reaches. The
+    /// extra run makes the sweep report an unknown node, or an error or failure of the base run.
     fn list_steps(&self, subject: &dyn Subject, base: &Plan) -> Vec<(String, u64)> {
         let mut options = RunOptions::default().without_history();
         options.choice_points = true;

@@ -1,4 +1,5 @@
-//! Guided search: varies the fault rate and the open settings, and aims faults at notable moments.
+//! Guided search: varies the fault rate and the settings that the scenario does not specify, and
+//! aims faults at moments seen in earlier runs.
 //!
 //! Invariant: runs within a generation do not influence each other, and their feedback is applied
 //! in run order.
@@ -40,11 +41,11 @@ pub(super) struct GuidedStrategy {
 
 /// What the faults of a plan are aimed at.
 enum Aiming {
-    /// This number of notable moments, which may be 0.
+    /// This many moments (recurring conditions seen in earlier runs). The number may be 0.
     Moments(u32),
-    /// The rare sites of real programs.
+    /// Rarely executed places in the code of real programs.
     Sites,
-    /// The leader of real programs, one fault at a time.
+    /// The leader among real programs, which gets one fault at a time.
     Series,
 }
 
@@ -78,7 +79,7 @@ impl Knowledge {
         let (plan, mut facts) = (variant.planner.plan(0)?, subject.facts());
         let has_programs = subject.capabilities().external_processes;
         if has_programs && let Some(programs) = plan.config["programs"].as_object() {
-            // A program takes only the roles that its scenario defines.
+            // Keep only the roles that the scenario defines, since programs can have no others.
             facts.roles.retain(|role| programs.values().any(|it| !it["roles"][role].is_null()));
         }
         Ok(Knowledge {
@@ -145,7 +146,7 @@ impl Knowledge {
         if !self.has_programs {
             return (if moments == 0 { High } else { Mixed }, Aiming::Moments(moments));
         }
-        // Real programs recover slowly, and do little if faults are dense.
+        // Real programs recover slowly and make little progress under dense faults.
         let series_odds = if self.facts.roles.is_empty() { 8 } else { 2 };
         if stream.below(series_odds) == 0 && !self.keeps_fault_rate && self.uses(Feature::Series) {
             return (Density::Long, Aiming::Series);

@@ -10,8 +10,8 @@ use squall_engine::stream::Stream;
 use squall_engine::subject::Planner;
 use squall_engine::units::Span;
 
-/// The durations of one kind of fault, in percent. Short faults leave room in the budget for more.
-/// `u32::MAX` selects the longest that the scenario allows, which outlast more timeouts.
+/// Scale factors for the duration of a fault kind, in percent. Short faults let more fit in the
+/// budget. `u32::MAX` means the longest duration that the scenario allows, to exceed more timeouts.
 const DURATION_PERCENTS: [u32; 6] = [u32::MAX, 100, 100, 50, 25, 10];
 /// Membership changes are an operator's actions, and at a high rate they shrink the cluster until
 /// it cannot tolerate the other faults.

@@ -1,4 +1,4 @@
-//! Varies the settings of the workload, the network and the disk that a scenario leaves open.
+//! Varies the open settings: workload, network and disk settings that a scenario does not specify.
 //!
 //! Invariant: the network and the disk are varied by faults, so the calm is as the scenario says.
 
@@ -12,7 +12,7 @@ use squall_engine::stream::Stream;
 use squall_engine::subject::Planner;
 use squall_engine::units::{Ratio, Span, SpanRange};
 
-/// Each open setting is varied in one of this many runs.
+/// Each open setting is varied with probability `1 / ODDS`.
 const ODDS: u64 = 3;
 
 struct Variation<'a> {
@@ -38,7 +38,7 @@ pub(super) fn vary_open_settings(
     }
 }
 
-/// Returns true if the scenario sets `key`, also through `[vary]`.
+/// Returns true if the scenario sets `key`, either directly or through `[vary]`.
 fn is_set(planner: &Planner<'_>, plan: &Plan, key: &str) -> bool {
     let overlaps = |other: &str| key.starts_with(other) || other.starts_with(key);
     planner.document().has_key(&key.split('.').collect::<Vec<_>>())
@@ -77,17 +77,18 @@ impl Variation<'_> {
         self.plan.varied.push((key.to_string(), value.to_string()));
     }
 
-    /// Returns a power of two of milliseconds, from 2 to `2^doublings`.
+    /// Returns a random duration of `2^n` milliseconds, with `n` from 1 to `doublings`.
     fn draw_millis(&mut self, doublings: u64) -> Span {
         Span::millis(2 << self.stream.below(doublings))
     }
 
     fn vary_workload(&mut self, facts: &ProtocolInfo) {
         let (original, recorded) = (self.plan.workload.clone(), self.plan.varied.len());
-        // The client program of such a workload can have a fixed schema, such as a bank's accounts.
+        // With `config.workload`, the client program may have fixed keys, such as bank accounts.
         let has_own_workload = self.plan.config.get("workload").is_some_and(|it| !it.is_null());
-        // With an arrival rate, an outage leaves many unknown operations, which can exhaust the
-        // history checker if they share a key. More keys would only make conflicts rarer.
+        // Reduce the keys only in a closed loop: with an arrival rate, an outage leaves many
+        // unknown operations, which can exhaust the checker if they share a key. Adding keys is
+        // pointless, since it makes conflicts rarer.
         let is_closed = original.arrivals == Arrivals::Closed;
         if self.varies("workload.keys") && is_closed && !has_own_workload {
             let keys = choose(self.stream, [1, 2]);
@@ -97,7 +98,7 @@ impl Variation<'_> {
         if self.varies("workload.mix") {
             self.vary_mix(facts);
         }
-        // Clients must still get many turns in the calm.
+        // Limit the pace, so that each client can still run many operations in the calm.
         let pace = self.draw_millis(6) * 4;
         if self.varies("workload.pace") && is_closed && pace * 32 <= self.plan.scenario.calm {
             let pace = SpanRange::new(pace / 2, pace);

@@ -20,7 +20,7 @@ const CYCLE: u64 = 16;
 pub(super) struct PortfolioStrategy<'a> {
     swarm: SwarmStrategy<'a>,
     guided: GuidedStrategy,
-    /// For each variant, whether PCT may add delays, because the scenario does not set them.
+    /// For each variant, whether PCT may add delays. It may not if the scenario sets its own.
     allows_pct: Vec<bool>,
 }
 

@@ -1,5 +1,5 @@
-//! Replaces the chaos of real programs by a series of faults of one kind, mostly on the leader.
-//! The other nodes stay healthy, so they move on without that node before it returns.
+//! Replaces the chaos of real programs by a series of faults of one kind, mostly on the leader. The
+//! other nodes stay healthy, so they make progress while the affected node is away.
 //!
 //! Invariant: the faults are copies of chaos faults, and none overlaps the next.
 
@@ -15,21 +15,21 @@ use squall_engine::units::{Span, SpanRange};
 
 const SERIES_MAX: usize = 16;
 
-/// Replaces the chaos by a series, and returns true if that consists of crashes. Does nothing
-/// unless a chaos fault in `plan` or `spare` has a single target.
+/// Replaces the chaos faults by a series. Returns true if the series consists of crashes. Does
+/// nothing unless a chaos fault in `plan` or `spare` has a single target.
 pub(super) fn replace_by_series(
     plan: &mut Plan,
     spare: &[Fault],
     roster: &Roster,
     stream: &mut Stream,
 ) -> bool {
-    // A fault that leaves a node's memory intact lets it act on outdated state.
+    // Favour faults that keep a node's memory, since the node can then act on stale state.
     let weight = |kind: &str| match kind {
         "partition" => 6,
         "crash" | "disk" | "pause" | "stall" => 3,
         _ => 1,
     };
-    // A single server has no peers that move on without it, so its recovery matters most.
+    // A single server has no peers to fall behind, so favour crashes, which test its recovery.
     let single_server_weight = |kind: &str| if kind == "crash" { 12 } else { 1 };
     let servers = roster.nodes().filter(|node| !roster.is_client_program(*node)).count();
     let weight = if servers == 1 { single_server_weight } else { weight };
@@ -64,14 +64,14 @@ pub(super) fn replace_by_series(
     for fault in series {
         plan.faults.push(Fault { name: unused_name(plan, fault.kind().name()), ..fault });
     }
-    // A deposed leader is as good a target as the new one.
+    // Allow several nodes to have the role: a deposed leader is as good a target as the new one.
     if !plan.checks.allow.contains(&Waiver::AmbiguousRole) {
         plan.checks.allow.push(Waiver::AmbiguousRole);
     }
     has_crashes
 }
 
-/// Returns a leader role that is unique to the kind of `node`, so it cannot hit a spared kind.
+/// Returns a leader role that only the kind of `node` has, so that no spared kind is targeted.
 fn leader_role(plan: &Plan, roster: &Roster, node: &str) -> Option<&'static str> {
     let own_kind = roster.kind_of(roster.find(node)?)?;
     LEADER_ROLES.iter().copied().find(|role| {

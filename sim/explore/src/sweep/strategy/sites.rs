@@ -1,4 +1,4 @@
-//! Moves the chaos faults of real programs from random times to rare sites of their code.
+//! Moves the chaos faults of real programs from random times to rarely executed code (rare sites).
 //!
 //! Invariant: a wait never makes a fault overlap a later one of its kind, so the plan keeps the
 //! limits of `[chaos]`.
@@ -11,7 +11,7 @@ use squall_engine::stream::Stream;
 use squall_engine::subject::{Stalls, Subject};
 use squall_engine::units::Span;
 
-/// The kinds of which `[chaos]` lets any number overlap.
+/// The fault kinds for which `[chaos]` allows any number of overlapping faults.
 const OVERLAPPING_KINDS: [&str; 3] = ["connection", "disk", "stall"];
 
 /// Sets `limits.stall_rare` for the servers, and lets most chaos faults wait for such a stall.
@@ -38,13 +38,13 @@ pub(super) fn aim_at_sites(
                 within = within.min(start.saturating_sub(end));
             }
         }
-        // A rare activity, such as a compaction, passes many rare sites in a row.
+        // Wait for a random nth site, since an activity such as a compaction passes many in a row.
         let most = choose(stream, [2, 8, 8, 32]);
         let wait = AtSite::new(1 + stream.below(most), within);
         if within > Span::ZERO && stream.below(4) != 0 {
             fault.edit(&mut |spec| {
                 (spec.before_sync, spec.at_site) = (None, Some(wait));
-                // A stall that skips syscalls would let the thread leave the site.
+                // Stall at once. Skipping syscalls would let the thread leave the site.
                 if let KindSpec::ThreadStall(stall) = &mut spec.kind {
                     stall.skip = 0;
                 }
@@ -53,8 +53,8 @@ pub(super) fn aim_at_sites(
     }
 }
 
-/// Replaces the chaos by many short thread stalls, and returns true if it has. This applies to half
-/// of the single-node plans whose `[chaos]` allows stalls at any syscall.
+/// Replaces the chaos faults by many short thread stalls, in half of the single-node plans whose
+/// `[chaos]` allows stalls at any syscall. Returns true if it replaced them.
 pub(super) fn replace_by_even_stalls(
     subject: &dyn Subject,
     plan: &mut Plan,
@@ -80,7 +80,7 @@ pub(super) fn replace_by_even_stalls(
     is_enabled
 }
 
-/// Returns true if the threads of any server now stall.
+/// Enables `stalls` for each kind of server that is not spared. Returns true if any was enabled.
 fn enable_stalls(subject: &dyn Subject, plan: &mut Plan, roster: &Roster, stalls: Stalls) -> bool {
     let (mut is_enabled, spared) = (false, plan.budget.spared_nodes(roster));
     for kind in roster.kinds() {
