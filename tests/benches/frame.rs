@@ -1,4 +1,4 @@
-//! Measures how long the replay viewer takes to open a long run, to answer keys in it, and to
+//! Measures how long the replay viewer takes to open a long run, to respond to key presses, and to
 //! render one frame of a large cluster: `cargo bench -p squall-tests --bench frame`.
 //!
 //! The cursor is at a different event in every frame, so no frame is rendered twice.
@@ -55,7 +55,7 @@ fn bench_open() {
     assert!(elapsed < Duration::from_secs(2), "a run takes too long to open");
 }
 
-/// The backend of a trace, which cannot run plans.
+/// A backend for viewing a recorded trace. It cannot run plans.
 struct TraceOnly;
 
 impl Backend for TraceOnly {
@@ -74,8 +74,8 @@ impl Backend for TraceOnly {
     }
 }
 
-/// Checks that two frames for each key take under 100 ms each: the immediate frame, and the frame
-/// that shows the result of the key's background work.
+/// Renders two frames after each key press: one immediately, and one when the background work is
+/// done. Checks that each frame takes under 100 ms.
 fn bench_keys(session: Session<'_>) {
     const KEYS: &str = "G:50%<Enter>jkhl,.[]w{}<PgDn><Tab><Tab>z<Tab><Tab><Tab>z>><lt>toocccc\
         CC/absent<Enter>N<Esc>fmsg:Vote<Enter>GgFLj/x<Enter>L?<Esc>";

@@ -101,7 +101,7 @@ fn map(area: &Area, fd: Option<u64>, to: &Remote) -> Copied<()> {
     };
     let access =
         select(&[("rd", libc::PROT_READ), ("wr", libc::PROT_WRITE), ("ex", libc::PROT_EXEC)]);
-    // Mapping a region writable at first restores its `ac` flag, which affects how regions merge.
+    // Map the region as writable first to restore its `ac` flag, which affects how regions merge.
     let first_access = access | select(&[("ac", libc::PROT_WRITE)]);
     let flags = libc::MAP_FIXED
         | if is_shared { libc::MAP_SHARED } else { libc::MAP_PRIVATE }
@@ -141,7 +141,7 @@ fn copy_pages(areas: &[Area], from: &Remote, to: &Remote) -> Copied<()> {
                     from.tracee.read_into(&[[address, bytes.len() as u64]], bytes)?;
                     to.tracee.write_array(Address::new(address), bytes)?;
                 } else if is_private(&pages[0]) {
-                    // `/proc/PID/mem` is slower, but ignores the protection.
+                    // `/proc/PID/mem` is slower, but works regardless of the pages' protection.
                     source.read_exact_at(bytes, address)?;
                     target.write_all_at(bytes, address)?;
                 }

@@ -63,7 +63,7 @@ pub(crate) struct Keys {
     files: Vec<(FileKey, FileKey)>,
     /// The old and new device of each volume. Every file that exists on a volume is in `files`.
     pub(crate) volumes: Vec<(u64, u64)>,
-    /// The old and new device of each other mount. Its inode numbers are the same in the copy.
+    /// The old and new device of each mount that is not a volume. Its inode numbers do not change.
     pub(crate) mounts: Vec<(u64, u64)>,
 }
 

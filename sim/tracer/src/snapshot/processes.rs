@@ -23,8 +23,8 @@ struct Original {
     areas: Vec<Area>,
 }
 
-/// The processes of a node, and their copies so far. Dropping this kills the copies, unless
-/// `sandbox` has been taken.
+/// The processes of a node, and the copies made so far. Dropping this value kills the copies,
+/// unless `sandbox` has been moved out.
 #[derive(Default)]
 pub(crate) struct Processes {
     originals: Vec<Original>,
@@ -147,7 +147,8 @@ impl Processes {
         let (process, clock) =
             (&node.processes[&original.pid], memory::find_clock(&original.areas)?);
         let source = Borrowed::new(&node.threads[&original.pid].tracee, clock)?;
-        // Memory comes first: it opens and closes mapped files, which would release copied locks.
+        // Copy memory before descriptors. Copying memory opens and closes the mapped files, and
+        // closing a file would release the locks that were copied for it.
         memory::copy(&original.areas, &source.remote, leader)?;
         descriptors::copy(process, leader, files)?;
         attributes::copy_process(&original.status, &source.remote, leader)?;

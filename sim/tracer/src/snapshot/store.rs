@@ -1,5 +1,5 @@
-//! Keeps the snapshots of a tracer. They are processes and mounts in its namespaces, so they
-//! disappear with it, however it ends.
+//! Keeps a tracer's snapshots. A snapshot consists of processes and mounts in the tracer's
+//! namespaces, so it disappears when the tracer exits or is killed.
 
 use crate::error::{During, Error};
 use crate::ipc::SnapshotRequest;

@@ -113,7 +113,7 @@ impl Binary {
             let rest = demangled.strip_prefix(name);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('('))
         };
-        // Go's table takes precedence, since a Go assembly function's symbol names its wrapper.
+        // Prefer Go's table: for a Go assembly function, the ELF symbol points to a wrapper.
         if addresses.is_empty() {
             self.visit_symbols(&mut |Symbol { name: symbol, address, .. }| {
                 let is_named = symbol == name || symbol.contains(identifier) && is_match(symbol);
@@ -125,8 +125,8 @@ impl Binary {
         addresses.into_iter().filter_map(|address| self.offset_of(address)).collect()
     }
 
-    /// Returns the addresses of the functions whose symbols `is_wanted` accepts, and of their GOT
-    /// entries. A separate debug file is ignored, because its presence must not change a run.
+    /// Returns the addresses of the wanted functions and of their GOT entries. `is_wanted` tests a
+    /// symbol name. A separate debug file is ignored, because its presence must not change a run.
     pub(super) fn find_callees(&self, is_wanted: &dyn Fn(&str) -> bool) -> Vec<u64> {
         let mut functions = Vec::new();
         if let Ok(Some((symbols, names))) = self.elf.symbol_table() {

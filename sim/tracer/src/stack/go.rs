@@ -99,7 +99,7 @@ impl GoTable {
         named.min_by_key(|function| !function.has_flag(ASSEMBLY))?.entry()
     }
 
-    /// Appends a function name and a source path for each run of functions from the same file.
+    /// Appends one function name and source path per group of adjacent functions from one file.
     pub(super) fn list_files(&self, files: &mut Vec<(String, String)>) {
         for function in (0..self.word(COUNT).unwrap_or(0)).map_while(|index| self.function(index)) {
             if let Some(source) = function.entry().and_then(|entry| function.source_line(entry))

@@ -70,8 +70,8 @@ impl ProcessCode {
     }
 }
 
-/// Finds `runtime.allgs` in a program without symbols, as `go test` builds them. It is the only
-/// global slice whose pointer and length `runtime.forEachG` loads.
+/// Finds `runtime.allgs` in a program without symbols, such as a `go test` binary. The function
+/// `runtime.forEachG` loads the pointer and length of that slice, and of no other global slice.
 fn find_stripped_list(binary: &Binary) -> Option<u64> {
     let (_, range, _) =
         binary.go.as_ref()?.list_functions().find(|it| it.0 == "runtime.forEachG")?;

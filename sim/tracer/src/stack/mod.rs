@@ -154,7 +154,7 @@ impl ProcessCode {
                 frame.function = Some("[reading the clock]".to_string());
             }
         }
-        // Look up the byte before a return address, which may be in the next line or function.
+        // A return address may belong to the next line or function, so look up the byte before it.
         match self.binary_at(address.wrapping_sub(is_after_call.into())) {
             Some((binary, address)) => binary.symbolise(address, &frame),
             None => vec![frame],

@@ -20,7 +20,7 @@ pub(crate) struct KnownStacks(Vec<KnownStack>);
 #[derive(Clone, Debug)]
 struct KnownStack {
     pc: u64,
-    /// The first return address, if that is still in the link register.
+    /// The innermost return address, if it is still in the link register.
     link: Option<u64>,
     /// The offset of each return address from the stack pointer, and its value.
     slots: Vec<(u64, u64)>,

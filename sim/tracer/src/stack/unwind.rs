@@ -134,7 +134,7 @@ impl Cursor {
     fn step_with_eh_frame(&self, binary: &Binary, address: u64, tracee: &Tracee) -> Option<Step> {
         let (start, data) = binary.section(".eh_frame")?;
         let mut frames: EhFrame<Slice> = EhFrame::new(data, LittleEndian);
-        // Harmless on x86-64: this vendor only adds the rule for signed return addresses.
+        // This setting is harmless on x86-64: it only adds the rule for signed return addresses.
         frames.set_vendor(Vendor::AArch64);
         let mut bases = BaseAddresses::default().set_eh_frame(start);
         let mut index = None;

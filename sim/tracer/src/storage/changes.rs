@@ -205,9 +205,9 @@ impl Storage {
         }
     }
 
-    /// If a file's last name is being removed, drops the descriptor in its reservation, so that its
-    /// space can be freed. A mapped file stays tracked until it is closed, because a power loss can
-    /// undo the removal.
+    /// If a file's last name is being removed, closes the descriptor that the file's reservation
+    /// holds, so that the space can be freed. A mapped file stays tracked until it is closed,
+    /// because a power loss can undo the removal.
     fn release_if_last_name(&mut self, file: &OpenFile) {
         let key = file.key();
         if file.stat.st_nlink <= 1 {

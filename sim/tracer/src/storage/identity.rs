@@ -24,7 +24,7 @@ const FIRST_OTHER_MINOR: u32 = 21;
 const IMAGE_MINOR: u32 = 19;
 /// The major device number of a container's mounts, whose minor numbers are their indices.
 const MOUNT_MAJOR: u32 = 253;
-/// [`Storage::pin`] may use `1 / PINNED_SHARE` of the tracer's descriptor limit for each table.
+/// In each table, [`Storage::pin`] holds at most `RLIMIT_NOFILE / PINNED_SHARE` descriptors.
 const PINNED_SHARE: u64 = 16;
 
 #[derive(Clone, Copy)]
@@ -127,7 +127,7 @@ impl Identities {
 }
 
 impl Storage {
-    /// Records the host's device of each of a container's `mounts`.
+    /// Records the host device numbers of a container's `mounts`, one for each mount.
     pub(crate) fn set_mounts(&mut self, mounts: &[Mount], devices: Vec<u64>) {
         let shared = mounts.iter().zip(&devices).filter(|(mount, _)| mount.shared_name.is_some());
         self.identities.shared_devices = shared.map(|(_, device)| *device).collect();
@@ -204,7 +204,8 @@ impl Storage {
         if self.identities.devices.get(&key.device).is_some_and(|device| device.is_persistent) {
             return Times::all(host_modified);
         }
-        // A whole-second time comes from the unpacked image, so the file is unchanged and keeps it.
+        // A whole-second time was set when the image was unpacked. The file is therefore unchanged,
+        // and keeps that time.
         if self.is_image(key.device) && host_modified % 1_000_000_000 == 0 {
             return Times::all(host_modified);
         }

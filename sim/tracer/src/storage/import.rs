@@ -51,8 +51,8 @@ impl Storage {
         Ok(())
     }
 
-    /// Records the files that the tracer has written or removed for a later boot, and makes them
-    /// and their parent directories durable. The paths are relative to the disk.
+    /// Records the files that the tracer has written or removed before a node boots again. Makes
+    /// these files and their parent directories durable. The paths are relative to the disk.
     pub(crate) fn adopt(
         &mut self,
         paths: &[PathBuf],

@@ -25,7 +25,7 @@ use std::os::fd::OwnedFd;
 const SCAN_BUDGET: u64 = 1 << 18;
 /// The number of pages that each syscall adds to the budget.
 const PAGES_PER_SYSCALL: u64 = 32;
-/// Used instead of `PAGES_PER_SYSCALL` if there is no disk model, so stores affect only timestamps.
+/// Replaces `PAGES_PER_SYSCALL` if there is no disk model. Scans then only update timestamps.
 const PAGES_PER_SYSCALL_FOR_TIMES: u64 = 1;
 
 #[derive(Clone)]
@@ -44,7 +44,8 @@ impl Default for SeenPage {
 struct MappedFile {
     key: FileKey,
     fd: OwnedFd,
-    /// The pages that held data at the last scan, by index, with later syscalls' changes applied.
+    /// Copies of the pages that held data at the last scan, by page index. Changes that syscalls
+    /// have made since then are applied to the copies.
     pages: BTreeMap<u64, SeenPage>,
     /// The value of `Storage::elapsed` when a syscall first skipped its scan. A scan of the whole
     /// file resets this to `None`.
@@ -193,7 +194,8 @@ impl Storage {
         self.mappings.read_only.range(..addresses.end).any(|(_, &end)| end > addresses.start)
     }
 
-    /// Looks for stores, because a process that has mapped a file has entered a syscall or died.
+    /// Scans for stores if the budget allows. Called when a process that has mapped a file enters a
+    /// syscall or dies.
     pub(crate) fn observe_stores(&mut self) {
         let rate =
             if self.model.is_some() { PAGES_PER_SYSCALL } else { PAGES_PER_SYSCALL_FOR_TIMES };
@@ -281,8 +283,8 @@ impl Storage {
         self.mapped_files().into_iter().for_each(|id| self.clean_mapping(id, 0..u64::MAX));
     }
 
-    /// Writes back each mapped file that has been stale for the whole writeback interval. The disk
-    /// model knows of all stores to the other files, and writes them back by itself.
+    /// Writes back each mapped file whose scan has been overdue for the whole writeback interval.
+    /// For all other files, the disk model has seen every store and does the writeback itself.
     pub(super) fn write_back_mappings(&mut self) {
         let Some(age) = self.settings.writeback else { return };
         let due =

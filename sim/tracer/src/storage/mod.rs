@@ -180,7 +180,7 @@ impl Storage {
         self.is_disk(device) || device == self.memory.device || self.is_image(device)
     }
 
-    /// Whether a host device is an overlay on the cache: a root file system or a mount.
+    /// Whether a host device is an overlay on the image cache: a container's root or another mount.
     pub(crate) fn is_image(&self, device: u64) -> bool {
         self.image_device == Some(device) || self.mount_devices.contains(&device)
     }

@@ -6,8 +6,8 @@ use crate::error::{During, Error};
 use crate::ipc::Clock;
 
 impl Storage {
-    /// Lists at most `limit` states that a crash at `clock` could leave. The memory volume has no
-    /// model, so `changes`, the number of file changes so far, represents its state.
+    /// Lists at most `limit` states that a crash at the time `clock` could leave. `changes` is the
+    /// number of file changes so far. It stands in for the state of the unmodelled memory volume.
     pub(crate) fn crash_states(
         &self,
         clock: Clock,
@@ -17,7 +17,8 @@ impl Storage {
         Ok(self.copy_at_crash(clock)?.crash_states(limit as usize, changes))
     }
 
-    /// Returns the disk after a power loss at the time `clock` that loses all unsynced changes.
+    /// Returns the disk as a power loss at the time `clock` would leave it, if no unsynced change
+    /// survived.
     pub(crate) fn disk_after_power_loss(&self, clock: Clock) -> Result<Disk, Error> {
         let mut copy = self.copy_at_crash(clock)?;
         copy.lose_power(Survival::None, 0);

@@ -1,4 +1,4 @@
-//! Reports the start of the validity period (RFC 5280) of PEM certificates that programs read.
+//! Detects PEM certificates that programs read, and reports when each becomes valid (RFC 5280).
 
 use super::{Context, Fd};
 use crate::ipc::Warning;

@@ -1,5 +1,5 @@
-//! Ends a run with advice if root in an image needs a user or group id that the tracer's user
-//! namespace does not map. Otherwise a program that works in a real container would just fail.
+//! Ends a run with advice if a container's root user needs a uid or gid that is not mapped in the
+//! tracer's user namespace. Otherwise a program that works in a real container would just fail.
 
 use super::{Context, Handled, ok};
 use crate::error::Error;
@@ -29,8 +29,8 @@ pub(crate) fn changes_ids(number: i64) -> bool {
 pub(super) fn change_ids(cx: &mut Context<'_>) -> Handled {
     if cx.is_root()? {
         if cx.call.number == libc::SYS_setgroups {
-            // Fake success, since the kernel refuses even an empty list. The error is left to the
-            // calls that follow, which name the wanted id.
+            // Fake success, since the kernel refuses even an empty group list. A later call such as
+            // `setgid` ends the run instead, because its argument shows which id is needed.
             return ok(0);
         }
         let count = SYSCALLS.iter().find(|it| it.0 == cx.call.number).map_or(0, |it| it.1);

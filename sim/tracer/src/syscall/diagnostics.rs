@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 const STDOUT: Fd = Fd(1);
 pub(super) const STDERR: Fd = Fd(2);
-/// Reports are written in small pieces, so the rest of a longer write is ignored.
+/// Only this many bytes of a write are examined, because reports are written in small pieces.
 const WRITE_SIZE_MAX: usize = 1 << 14;
 
 /// The destinations of sanitizers' reports, apart from standard error.

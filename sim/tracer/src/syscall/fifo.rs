@@ -8,7 +8,7 @@ use rustix::io::Errno;
 use rustix::pipe::{PipeFlags, SpliceFlags, pipe_with, tee};
 use std::os::fd::{AsRawFd, OwnedFd};
 
-/// The FIFO's count in `fifo_writers` at the time when a reader blocked in `open`.
+/// How often the FIFO had been opened for writing (`fifo_writers`) when a reader blocked in `open`.
 struct WritersSeen(u64);
 
 pub(super) fn open(
@@ -49,8 +49,8 @@ pub(super) fn open(
         cx.progress.state = Some(Box::new(WritersSeen(writers)));
         return wait();
     } else if has_waited {
-        // Linux reports `POLLHUP` to a reader only if it has overlapped with a writer. The
-        // program's descriptor was opened just now, so briefly open the FIFO for writing.
+        // Linux reports `POLLHUP` to a reader only if a writer had the FIFO open at the same time.
+        // The program's descriptor is new, so briefly open the FIFO for writing.
         let again = format!("/proc/self/fd/{}", file.as_raw_fd());
         rustix::fs::open(
             again,

@@ -1,5 +1,5 @@
-//! Lengthens the waits of Go's runtime that would wake a thread with nothing to do. Such wake-ups
-//! would take most of a run's CPU time.
+//! Lengthens the Go runtime's waits, so that its threads do not wake up with nothing to do. Such
+//! wake-ups would take most of a run's CPU time.
 
 use super::{Context, Handled};
 use crate::arch::Call;
@@ -7,10 +7,11 @@ use crate::node::{Deadline, Interruption, Node, Tid, Wait, WaitKey};
 
 const MILLISECOND: u64 = 1_000_000;
 /// The sleep that Go's monitor thread (`sysmon`) requests in a loop, in nanoseconds. The tracer
-/// lengthens it, except at the start of a disk sync, which may be short.
+/// lengthens this sleep, except at the start of a disk sync, because the sync may end soon.
 pub(super) const MONITOR_SLEEP: u64 = 20_000;
-/// How many `MONITOR_SLEEP`s in a row stay short. The monitor needs two wake-ups within one syscall
-/// to retake a processor. After those, it waits for 10 ms if another processor is idle.
+/// How many consecutive `MONITOR_SLEEP`s are not lengthened during a sync. The monitor must wake
+/// twice within one syscall to retake that thread's processor (P). If another processor is idle,
+/// the monitor then waits for 10 ms.
 const SHORT_SLEEPS: u32 = 2;
 /// The monitor's sleep while a thread may hold a processor in a syscall.
 const MONITOR_BUSY: u64 = MILLISECOND;
@@ -49,7 +50,7 @@ fn is_parking(call: Call) -> bool {
 }
 
 impl Node {
-    /// Returns true if a thread is suspended or blocked, unless it is an idle Go thread.
+    /// Returns true if a thread is suspended, or is blocked on anything but Go's wait for work.
     fn needs_go_monitor(&self, tid: Tid) -> bool {
         let Some(thread) = self.threads.get(&tid) else { return false };
         let waits_for_work = thread.progress.has_blocked

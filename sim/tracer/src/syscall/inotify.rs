@@ -32,8 +32,8 @@ fn execute_within_host_limit(cx: &mut Context<'_>, errno: Errno, limit: &str) ->
     }
 }
 
-/// Adds a watch. A watch on a file of the host reports nothing: the node cannot change that file,
-/// and must not see other nodes or the host access it.
+/// Adds a watch. A watch on a host file reports nothing, because the node cannot change that file
+/// and must not see accesses by other nodes or by the host.
 pub(super) fn inotify_add_watch(cx: &mut Context<'_>, _: Fd, path: PathPtr, mask: u32) -> Handled {
     let flags = if mask & libc::IN_DONT_FOLLOW != 0 { libc::AT_SYMLINK_NOFOLLOW } else { 0 };
     // The first field of `struct stat` is the device.

@@ -9,8 +9,8 @@ use crate::ptrace::{Address, Buffers};
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 
-/// Each block of this many bytes counts as one extra syscall in `Node::work`, which limits the
-/// syscalls at one virtual instant. This applies to random bytes, and to standard output and error.
+/// Reading this many random bytes, or writing this many to standard output or error, counts as one
+/// extra syscall in `Node::work`. That counter limits the syscalls at one virtual instant.
 const BYTES_PER_WORK: usize = 4096;
 /// The maximum number of random bytes that one syscall returns.
 const RANDOM_MAX: usize = (1 << 25) - 1;

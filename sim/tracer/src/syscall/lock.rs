@@ -23,7 +23,7 @@ plain_struct! {
     }
 }
 
-/// The state of a thread that waits for a record lock: the process that holds the lock.
+/// The process that holds the record lock for which a blocked thread is waiting.
 struct LockHolder(Tid);
 
 /// An open file that a node shares with the host.

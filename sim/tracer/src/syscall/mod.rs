@@ -102,7 +102,7 @@ pub(crate) fn fail<T>(errno: Errno) -> Result<T, Failure> {
 pub(crate) struct Progress {
     /// Whether the syscall has blocked before.
     pub(crate) has_blocked: bool,
-    /// Whether `stops_before_changes` has already stopped the node once before this syscall.
+    /// Whether the node has already paused before this syscall because of `stops_before_changes`.
     pub(crate) is_announced: bool,
     /// The syscall's deadline: `None` until it has been computed, and `Some(None)` if there is no
     /// timeout.

@@ -48,8 +48,8 @@ pub(super) fn after_open(cx: &mut Context<'_>, path: &[u8], flags: i32, file: Fi
     cx.node.sdk_files.on_open(cx.node.processes[&cx.pid].address_space, path, file, writer);
 }
 
-/// Handles an `open` that has failed with `errno`. An SDK would continue without output, so if
-/// `path` is an SDK's file, the default file is opened instead.
+/// Handles an `open` that has failed with `errno`. If `path` is an SDK's output file, opens the
+/// default output file instead. Otherwise the SDK would continue without any output.
 pub(super) fn recover_open(cx: &mut Context<'_>, path: &[u8], flags: i32, errno: Errno) -> Handled {
     if flags & (libc::O_CREAT | libc::O_EXCL) != libc::O_CREAT {
         return fail(errno);
@@ -150,9 +150,10 @@ pub(super) fn capture_write(
     Ok(is_disk_full && !is_stray)
 }
 
-/// If a write begins with an SDK record, returns the stream on which to report it. Scripts pass
-/// unfinished records through pipes, so a pipe or device is normally ignored. It counts if it was
-/// opened for appending, or if the command's SDK has written its version to a pipe or device.
+/// If a write begins with an SDK record, returns the stream on which to report the record. Writes
+/// to a pipe or device are normally ignored, because scripts pass unfinished records through pipes.
+/// There are two exceptions: the pipe or device was opened for appending, or the command's SDK has
+/// written its version to a pipe or device.
 fn detect(
     cx: &mut Context<'_>,
     fd: Fd,

@@ -68,8 +68,9 @@ pub(super) fn copy_file_range(
     fs::copy_into(cx, to, file, to_offset)
 }
 
-/// Prepares a transfer's regular files: refreshes a generated source, injects I/O errors, and
-/// limits the count to what `O_DIRECT` allows. The count changes in the syscall's arguments too.
+/// Prepares a transfer's regular files: refreshes the source if its contents are generated, injects
+/// I/O errors, and limits the count to what `O_DIRECT` allows. A reduced count also replaces the
+/// syscall's own argument.
 fn prepare(cx: &mut Context<'_>, transfer: Transfer) -> Result<Transfer, Failure> {
     let Transfer { from, from_offset, to, to_offset, count, .. } = transfer;
     if let File::Regular(file) = cx.file(from)?

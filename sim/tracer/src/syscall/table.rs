@@ -101,8 +101,8 @@ pub(crate) fn creates_descriptor(tracee: &Tracee, call: Call) -> bool {
 
 macro_rules! table {
     ($($x86:literal $arm:tt $name:ident: $class:ident($($detail:tt)*),)*) => {
-        /// The syscall numbers of this architecture. Unlike `libc`, this also has the syscalls that
-        /// the architecture lacks, with negative numbers that no call matches.
+        /// The syscall numbers of this architecture. Unlike `libc`, this module also defines the
+        /// syscalls that the architecture lacks. Their numbers are negative, so they never match.
         #[expect(non_upper_case_globals, reason = "the names are those of the kernel")]
         pub(crate) mod nr {
             $(pub(crate) const $name: i64 = [$x86, table!(@arm $x86 $arm)][super::SYSCALL_COLUMN];)*
@@ -553,7 +553,7 @@ pub(super) fn formats(number: i64) -> Vec<Format> {
     row(number).map_or_else(Vec::new, |row| (row.formats)())
 }
 
-/// Returns the indices of the arguments that are paths, each with its directory descriptor.
+/// Returns the index of each path argument, and the `dirfd` to which that path is relative.
 pub(crate) fn path_arguments(call: Call) -> Vec<(usize, i32)> {
     let (formats, mut paths) = (formats(call.number), Vec::new());
     // The first argument of these syscalls is neither a file nor a directory descriptor.

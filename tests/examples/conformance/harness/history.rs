@@ -23,7 +23,7 @@ pub(super) struct History {
     pub(super) end: u64,
     /// The model's own count of lost writes, if its clients cannot read.
     pub(super) lost_count: Option<u64>,
-    /// The model's own count of lost writes, if it must agree with the final reads.
+    /// The model's own count of lost writes, if the harness checks it against the final reads.
     pub(super) checked_count: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Reports each kind of record with the Rust SDK. It charges twice if CHARGES is 2.
+//! A shop that emits every kind of Rust SDK record. It charges a customer `$CHARGES` times.
 
 use antithesis_sdk::prelude::*;
 use serde_json::json;

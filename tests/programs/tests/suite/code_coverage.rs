@@ -27,8 +27,8 @@ static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| {
     dir.with_file_name("covered")
 });
 
-/// Ends a process in every possible way. The script's processes run one after another, so that the
-/// end of one process cannot cause the counters of another to be read.
+/// A scenario that ends processes in every possible way. The script's processes run one at a time.
+/// Otherwise the end of one process could make the tracer read another's coverage counters.
 const ENDINGS: &str = r#"
     cluster = { nodes = { script = 1, crash = 1, power = 1 }, clients = 0 }
     budget.down = 2
@@ -102,7 +102,7 @@ fn counters_are_read_however_a_process_ends() {
     assert!(output.contains("covered.rs:42: if let Err"), "{output}");
     assert!(output.contains("1 function, largest first\n    covered.rs:38: "), "{output}");
     assert!(!output.contains("let second") && !output.contains("Err(error) =>"), "{output}");
-    // The report must list this `?`, although its count is 1: the call has never returned.
+    // This line has a count of 1, but `accept` never returned, so the report must list its `?`.
     shell(&dir, "grep 'listener.accept()?' squall-out/code-coverage.txt");
 }
 

@@ -48,7 +48,7 @@ fn first_json(output: &str) -> Value {
     serde_json::from_str(line).unwrap_or_else(|_| panic!("{output}"))
 }
 
-/// Returns the report of a hang, and the line that it suggests.
+/// Returns the report of a hang, and the `limits.yield_at` line that the report suggests.
 fn suggestion(name: &str, mode: &str, program: &str) -> (String, String) {
     let probe = Probe { program, ..PROBE };
     let (code, report) = squall(name, probe, mode, &["run", "--handler-timeout", "2s"]);
@@ -187,8 +187,8 @@ fn syscall_log_does_not_change_a_run_with_points() {
 
 fn explain_names_the_one_delay_that_a_race_needs() {
     let program = "limits = { stall = '20%', preempt_at = ['take_seat'] }";
-    // Select the seed by cause. A stall between the program's message and its exit changes the
-    // cause, and that failure would need two delays.
+    // Pick a seed that fails with this exact cause. If the program stalls between its message and
+    // its exit, the failure has a different cause and needs two delays.
     let cause = "node ended with status 1: overbooked";
     let fails =
         |seed: &u64| run_mode("spin-seed", "book", *seed, program).outcome["cause"] == cause;

@@ -1,5 +1,5 @@
-//! Tests of servers that are dead or useless although some process runs, and of correct servers
-//! that resemble them. The arguments of `programs/server.c` are steps that build its process tree.
+//! Tests of servers that are dead or useless although a process is still running, and of correct
+//! servers that look similar. `programs/server.c` builds a process tree from its arguments.
 
 use crate::harness::{compiled, printed, run_ok};
 use serde_json::Value;

@@ -1,5 +1,5 @@
-//! Tests of programs that lie below a node's private directories, such as `/tmp`. The files beside
-//! such a program are visible to the node, but must not affect a run that does not use them.
+//! Tests of programs whose path is in a directory that is private to a node, such as `/tmp`. The
+//! node sees the files next to such a program, but unused files must not affect the run.
 
 use crate::harness::TmpDir;
 use crate::probe::{PROBE, Probe};
@@ -112,7 +112,7 @@ fn fifo_in_a_mounted_directory_cannot_be_opened() {
     assert_eq!(PROBE.run("imports-fifo", &["sh", &script]).lines("n1"), ["failed"]);
 }
 
-/// This test changes the host's files during a run by means of `keep`, which writes there.
+/// To change the host's files during the run, this test makes `keep` write next to the script.
 fn host_changes_during_a_run_do_not_reach_a_later_boot() {
     let dir = TmpDir::new("changes");
     let script = "find ${0%/*} -type f -printf '%P %s\\n' | sort | cksum; exec sleep 999";

@@ -168,7 +168,7 @@ fn dump_at_the_violation_has_the_process_that_failed() {
 }
 
 fn dump_leaves_the_digest_unchanged_in_every_phase() {
-    // The final check extends the run, and the first crash is tolerated.
+    // The final check extends the run. The scenario allows the first crash, so the run continues.
     let extra = "config.programs.node.restart = 'on-failure'
         config.final_checks = [{ name = 'wait', on = 'n1', command = ['sleep', '1'] }]
         checks.allow = ['unexpected-exit']";
@@ -334,11 +334,12 @@ fn sweep_resumes_only_unreported_failures_of_its_scenario() {
         assert_eq!(got, (code, is_resumed), "{scenarios}: {}{}", printed.out, printed.err);
         printed.out
     };
-    // Once a failure has been reported, later sweeps do not resume with it, even after a hang.
+    // A later sweep does not resume a failure that was already reported, even after a hang.
     sweep("s.toml", 1, false);
     sweep("hang.toml", 4, false);
     sweep("s.toml", 1, false);
-    // A hang leaves a failure unreported. Only the same scenario and overrides resume with it.
+    // A hang leaves a failure unreported. Only a sweep with the same scenario and overrides resumes
+    // that failure.
     sweep("s.toml hang.toml", 4, false);
     sweep("pass.toml", 0, false);
     sweep("s.toml --set scenario.duration=200ms", 0, false);

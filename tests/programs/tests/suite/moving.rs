@@ -1,4 +1,5 @@
-//! Tests that repros run in other directories, and that archives run without their programs.
+//! Tests that a repro runs from another directory, and that an archive runs after the original
+//! programs are gone.
 
 use crate::harness::{TRIAL, TmpDir, compiled};
 use serde_json::Value;

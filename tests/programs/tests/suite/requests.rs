@@ -137,7 +137,7 @@ fn other_routes_and_ids_do_not_hide_a_hang() {
             format!("timeout 4 $S {steps} post $N exit 0; $S path /orders/2 post $N exit 0");
         let run = REPEATED.run("some-hang", &changing(change), &driver);
         run.assert_violates("serves/slow-route", "`POST /orders/*`");
-        // A request that hangs during recovery makes the driver repeat, although it exits with 0.
+        // If a request hangs during recovery, the driver is run again although it exits with 0.
         let run = Load { faults: CRASH, ..REPEATED }.run("some-hang", &changing(change), &driver);
         run.assert_violates("serves/slow-route", "`checks.recovers_within` is 30s");
     }
@@ -183,7 +183,7 @@ fn routes_between_services_count_only_if_named() {
 }
 
 fn drivers_repeat_until_their_routes_recover() {
-    // The node restarts as the storm ends. From then on, a driver does not normally start again.
+    // The node restarts as the storm ends. After the storm, a driver is not normally run again.
     let faults = &CRASH.replace("'3s'", "'11s'");
     let run = |checks: &str, seconds: u32| {
         let server = format!("timeout {seconds} $S listen serve 503; exec $S listen serve 200");

@@ -120,8 +120,8 @@ fn sweep_lists_common_traits_and_reopens_every_failure() {
     check(&screen("b<Enter>"), &["▌ known"], &[]);
     check(&project.read("known.json"), &["stale"], &[]);
 
-    // Four runs are too few to compare failures with passes. Of the previous sweep's repros, the
-    // new sweep keeps only the one that the user made.
+    // Four runs are too few to compare failures with passes. The new sweep deletes the previous
+    // sweep's repros, except the one that the user made.
     project.squall(1, &format!("{sweep} 4"));
     check(&project.squall(0, "replay squall-out"), &["in 4 runs"], &["passes"]);
     check(&screen("l"), &[&format!("Repro 1 of {}", stored())], &[]);

@@ -28,7 +28,7 @@ impl Node for Heartbeat {
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, (): ()) {
         cx.always("timely", cx.id() == NodeId::node(0));
         cx.set_timer((), Span::millis(100));
-        // `work` defers the following send, and an excerpt normally omits deferred effects.
+        // `work` defers the following send. A failure excerpt normally omits such deferred effects.
         cx.work(Span::millis(1));
         cx.broadcast(Ping);
     }

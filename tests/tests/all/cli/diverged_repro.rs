@@ -124,7 +124,7 @@ fn verify_needs_enough_conclusive_variants() {
         assert!(output.exit == exit && output.out.contains(want), "{}{}", output.out, output.err);
     };
     verify(&|_| {}, 0, "FIXED: 0 of 1000 fresh variants fail; 100% did before");
-    // At a failure rate of 0.4%, 1149 runs are the fewest that all pass with a chance below 1%.
+    // With a failure rate of 0.4%, the chance that every run passes falls below 1% at 1149 runs.
     verify(&|repro| repro["variants"]["at_least"] = 0.004.into(), 0, "FIXED: 0 of 1149 fresh");
     verify(&|repro| repro["origin"]["sets"] = json!(["limits.events=20"]), 4, "has no verdict");
     verify(&|repro| repro["plan"]["config"]["bug"] = "panic".into(), 1, "FAILS DIFFERENTLY");
@@ -150,8 +150,8 @@ fn original_run_is_checked_for_inline_test_scenario() {
     assert!(output.exit == 1 && output.out.contains("\nVIOLATED: linearizable"), "{}", output.out);
 }
 
-/// Writes a repro that ends before its violation, as it does after a fix that only adds a delay.
-/// The repro has no origin, so only a longer run can show the bug.
+/// Writes a repro whose run ends before the violation occurs, as after a fix that only delays the
+/// bug. The repro has no `origin`, so only a longer run can show the bug.
 fn write_truncated_repro(dir: &TempDir) -> String {
     let scenario = dir.write_file("stale.toml", format!("{QUIET}[config]\nbug = \"stale\"\n"));
     let path = dir.path().join("small.json").display().to_string();

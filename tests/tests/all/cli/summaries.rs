@@ -116,7 +116,7 @@ fn mark_in_a_trigger_suggests_event() {
     assert_eq!(output.exit, 2);
 }
 
-/// A minimal repro with one delivery that its failure does not need.
+/// A repro that shrinking cannot reduce, although its failure does not need one of its deliveries.
 const SPLIT_DECISION: &str = "../scenarios/regressions/two-phase-commit-decision-not-logged.json";
 
 #[test]

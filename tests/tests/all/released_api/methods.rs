@@ -1,5 +1,5 @@
-//! Pins that are not generated: items that have been hidden since their release, and the methods
-//! of version 0.1.0 that have been renamed.
+//! Pins the API that the generated modules omit: items that were hidden after their release, and
+//! the old names of methods that were renamed after version 0.1.0.
 
 paths! { squall::guide => failures limits vacuity }
 paths! { squall_check::markup => escaped is_command }

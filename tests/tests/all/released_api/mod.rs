@@ -11,8 +11,8 @@ macro_rules! paths {
     };
 }
 
-/// Pins the fields of a struct. A pattern without `..` fails once the struct gains a field or
-/// becomes `#[non_exhaustive]`, as a struct literal would.
+/// Pins the fields of a struct with a pattern that has no `..`. Like a struct literal, that pattern
+/// stops compiling if the struct gains a field or becomes `#[non_exhaustive]`.
 macro_rules! fields {
     ($($path:ident)::+ $(<$($param:tt),+>)? $(where [$($bounds:tt)+])? => $fields:tt) => {
         const _: () = {

@@ -20,7 +20,7 @@ const ENGINE_LAYERS: [&str; 11] = [
 /// Exceptions to the layering rule. Each entry names an engine file and the higher layer that it
 /// may import from.
 const UPWARD_IMPORTS: [(&str, &str); 11] = [
-    // Each fault type defines its own table of the scenario and plan file formats.
+    // Each fault type defines its own section of the scenario and plan file formats.
     ("config/plan/mod.rs", "faults"),
     ("config/scenario/mod.rs", "faults"),
     ("config/scenario/tables/mod.rs", "faults"),

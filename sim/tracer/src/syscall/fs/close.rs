@@ -14,7 +14,7 @@ use std::path::PathBuf;
 /// The effects of closing some of a process's descriptors, determined while they are still open.
 #[derive(Debug, Default)]
 pub(crate) struct Closing {
-    /// The files for which this is the last close, if the storage must record that close.
+    /// The files that are being closed for the last time, and whose close the storage must record.
     released: Vec<FileKey>,
     /// The files on which the process loses its POSIX record locks.
     unlocked: Vec<FileKey>,
@@ -66,7 +66,7 @@ impl Closing {
         Closing::of_listed(node, pid, || vec![fd])
     }
 
-    /// Determines the effects of closing the descriptors that `closes` accepts.
+    /// Determines the effects of closing every descriptor for which `closes` returns true.
     pub(crate) fn of(node: &Node, pid: Tid, closes: impl Fn(Fd) -> bool) -> Closing {
         let all = || node.processes[&pid].descriptors().into_iter();
         Closing::of_listed(node, pid, || all().filter(|fd| closes(*fd)).collect())
@@ -156,7 +156,7 @@ pub(crate) fn after_exit(node: &mut Node, pid: Tid, closing: Closing) {
     }
 }
 
-/// Whether any process has the file `key` open, counting only descriptors that `counts` accepts.
+/// Whether any process has a descriptor of the file `key` for which `counts` returns true.
 fn is_open(node: &Node, key: FileKey, counts: impl Fn(Tid, Fd, &OwnedFd) -> bool) -> bool {
     node.processes.iter().any(|(pid, process)| {
         process.descriptors().into_iter().any(|fd| {

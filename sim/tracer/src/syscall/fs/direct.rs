@@ -63,7 +63,7 @@ pub(in crate::syscall) fn check_read(
 #[derive(Clone, Copy)]
 pub(in crate::syscall) struct CopyEnd {
     pub(in crate::syscall) fd: Fd,
-    /// The address of the offset, or null for the current file offset.
+    /// A pointer to the offset to use, or null for the current file offset.
     pub(in crate::syscall) offset: Ptr<i64>,
 }
 

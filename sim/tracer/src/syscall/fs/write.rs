@@ -123,8 +123,9 @@ pub(in crate::syscall) fn write_file(
         sync::warn_if_in_image(cx, fd, file)?;
     }
     cx.node.inject_io_error(cx.pid, fd, Access::Write)?;
-    // A delay needs a ptrace-stop after the write, so always stop if delays are injected. Otherwise
-    // the run would depend on which files are tracked, which `inspect` and pinned plans can change.
+    // Injecting a delay needs a ptrace-stop after the write, so every write stops if delays are on.
+    // If only writes to tracked files stopped, `inspect` and pinned plans could change the run,
+    // because they can change which files are tracked.
     let needs_result = cx.node.storage.tracks_contents(key_of(file)) || cx.node.injects_delays();
     if !needs_result && sync_mode(cx, file, rwf_flags).is_none() {
         // Updating the times before the write avoids a second ptrace-stop. Linux also updates them

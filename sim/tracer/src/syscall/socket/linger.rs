@@ -28,7 +28,7 @@ pub(in crate::syscall) fn close_lingering(
     wait(cx, socket)
 }
 
-/// Continues a `close` that has blocked, or returns `None` if the current call has not.
+/// Continues a blocked `close`. Returns `None` if the current call has not blocked.
 pub(in crate::syscall) fn resume_close(cx: &mut Context<'_>) -> Option<Handled> {
     let socket = cx.progress.state.take()?.downcast::<SocketId>().ok()?;
     Some(wait(cx, *socket))
