@@ -50,7 +50,7 @@ pub struct ProcessDump {
     pub pid: i32,
     /// The command line, joined with spaces.
     pub arguments: String,
-    /// The exit status and the run's time in nanoseconds, if the process was dumped as it ended.
+    /// If the process was dumped as it exited: its status, and the nanoseconds since the run began.
     pub exit: Option<(ExitStatus, u64)>,
     /// The language runtime in the process.
     pub runtime: Runtime,

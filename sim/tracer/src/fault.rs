@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum SyscallFault {
-    /// Creating a descriptor fails with `EMFILE` in a command's current processes and their forks.
+    /// Creating a descriptor fails with `EMFILE`. This affects the command's current processes and
+    /// the children that they fork.
     Exhaust(JobId),
     /// One thread of a command stops before a syscall.
     Stall {
@@ -69,7 +70,7 @@ impl Damage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum DamageAction {
-    /// This number of distinct bits is flipped.
+    /// Flips this many distinct bits.
     Flip(u32),
     /// The file is truncated at the position of the damage.
     Truncate,

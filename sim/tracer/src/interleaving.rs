@@ -62,8 +62,8 @@ impl Display for CodePoint {
     }
 }
 
-/// Makes threads stall at the sites that their process has not reached recently. A site is a
-/// syscall with its call stack, or the template of a line of output.
+/// Makes a thread stall at any site that its process has not reached recently. A site is either a
+/// syscall with its call stack, or the template of an output line.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RareSites {
@@ -73,7 +73,8 @@ pub struct RareSites {
     pub interval: Option<u64>,
     /// The longest stall, in nanoseconds.
     pub max_stall: u64,
-    /// The maximum length of a stall under `limits.stall_even`, in nanoseconds.
+    /// The longest stall for the scenario's `limits.stall_even`, in nanoseconds. That setting
+    /// stalls threads equally often before each kind of syscall.
     pub even_stall: Option<u64>,
 }
 
@@ -90,7 +91,7 @@ impl RareSites {
     }
 }
 
-/// Makes a node report its preemptions and stalls. A fixed list can replace the random ones.
+/// Makes a node report its preemptions and stalls. Can replace random delays with a fixed list.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct DelayScript {
@@ -110,9 +111,9 @@ pub struct ThreadDelay {
     pub place: String,
     /// The thread's id on its node.
     pub thread: i32,
-    /// How often all threads have reached `place` since the boot, including this visit.
+    /// The total number of visits to `place` by all threads since the boot, including this visit.
     pub nth_in_node: u64,
-    /// How often this thread has reached `place` since the boot, including this visit.
+    /// The number of visits to `place` by this thread since the boot, including this visit.
     pub nth_in_thread: u64,
     /// The length of a random stall, in nanoseconds.
     pub stall: Option<u64>,

@@ -135,7 +135,7 @@ pub struct Preemption {
     /// The longest stall at a synchronisation site in nanoseconds, or 0 for no such stalls.
     #[doc(hidden)]
     pub sync_stall: u64,
-    /// Whether time passes at all synchronisation sites, and not only in loops that poll.
+    /// Whether virtual time advances at every synchronisation site, and not only in polling loops.
     #[doc(hidden)]
     pub yields_at_all_sites: bool,
     /// The nanoseconds that each intercepted syscall and each breakpoint takes.
@@ -184,8 +184,8 @@ pub struct Request {
     pub stops_before_changes: bool,
     /// If set, threads stall at rare sites during this request.
     pub rare_sites: Option<RareSites>,
-    /// If set, the request only lists up to this many outcomes of a power loss, in
-    /// [`Response::crash_states`]. The node does not change.
+    /// If set, the request only lists the outcomes of a power loss, in [`Response::crash_states`].
+    /// The value is the maximum number of outcomes. The node does not change.
     pub survey: Option<u32>,
     /// If set, the other fields are ignored, and the response has only [`Response::dumps`].
     pub dump: Option<DumpRequest>,
@@ -310,7 +310,7 @@ pub struct Boot {
     pub yield_at: Vec<CodePoint>,
     /// The places at which `preemption` applies, besides syscalls.
     pub preempt_at: Vec<CodePoint>,
-    /// The scenario's TOML table in which a hang report tells the user to set `limits.yield_at`.
+    /// The name of the scenario's TOML table where `limits.yield_at` belongs. Used in hang reports.
     pub settings_table: Option<String>,
     /// If set, the node reports its delays in [`Response::delays`].
     pub delay_script: Option<DelayScript>,
@@ -344,9 +344,9 @@ pub struct Container {
     pub tmpfs: Vec<String>,
     /// The paths that are mounted read-only. This does not extend to the mounts below them.
     pub read_only: Vec<String>,
-    /// The paths that stay writable below a `read_only` path, by getting a mount of their own.
+    /// The paths below a `read_only` path that stay writable. Each gets a mount of its own.
     pub writable: Vec<String>,
-    /// Whether the next boot may set `is_restarted`, so that changes to the image must be kept.
+    /// Whether the next boot may set `is_restarted`. If so, changes to the image must be kept.
     #[doc(hidden)]
     pub may_restart: bool,
     /// Whether this boot keeps the previous boot's changes to the image.
@@ -603,7 +603,8 @@ pub struct ProcessExit {
     pub parent: Option<String>,
     /// The names of all living ancestors, except init.
     pub ancestors: Vec<String>,
-    /// Whether the process leaves a live child created after its last `execve`, as a daemon does.
+    /// Whether the process leaves behind a running child, as a program does when it daemonizes.
+    /// Only children created after the process's last `execve` count.
     pub has_own_child: bool,
     /// Whether the process started its program with SIGINT and SIGQUIT ignored, although its parent
     /// did not ignore them. A shell starts background commands (`&`) this way.
@@ -612,8 +613,8 @@ pub struct ProcessExit {
     pub remaining: Vec<String>,
     /// How the process ended.
     pub status: ExitStatus,
-    /// Whether the process was a main process. A command's first process is one. When a main
-    /// process exits with 0, its orphans (such as a daemon) become main processes.
+    /// Whether the process was a main process. A command's first process is a main process. When a
+    /// main process exits with 0, its orphans (such as a daemon) become main processes.
     pub is_main: bool,
     /// Whether the command has another main process, apart from the children of this one.
     pub has_other_main: bool,
@@ -632,7 +633,7 @@ pub struct Connection {
     pub peer: SocketAddrV4,
     /// Whether this node opened the connection.
     pub outgoing: bool,
-    /// Whether data has kept arriving for some seconds since the program last read any.
+    /// Whether the program has stopped reading, although data has kept arriving for some seconds.
     pub is_unread: bool,
 }
 
@@ -647,14 +648,15 @@ pub enum Warning {
     /// noun phrase.
     NotRepeatable(String),
     /// Files with shared writable mappings were too large to scan for changes at every syscall. The
-    /// power loss therefore chose among only some of the versions of their pages.
+    /// power loss therefore could not choose from every version of the mapped pages.
     SampledStores,
     /// A program synced a file in this directory of its image, but the next boot discards the data.
     SyncOutsideVolume(String),
     /// A loop with a yield point was too long to search for spin locks. The thread may therefore be
     /// holding a spin lock whenever it yields.
     LongLoop,
-    /// A program synced a file in this directory, which survives a reboot but is not on the disk.
+    /// A program synced a file in this directory. The directory survives a reboot, but is not on
+    /// the node's simulated disk.
     #[doc(hidden)]
     SyncOutsideDisk(String),
     /// A program read an X.509 certificate. The simulator checks whether it is valid yet.
@@ -690,7 +692,7 @@ pub struct Response {
     /// The disk syncs that have begun. The simulator must answer each with an [`Input::SyncDone`],
     /// unless it kills the node first.
     pub syncs: Vec<SyncId>,
-    /// Whether a sync began while an append that crosses a block boundary was unsynced.
+    /// Whether a sync began while the disk had an unsynced append across a block boundary.
     pub syncs_across_blocks: bool,
     /// The effects of network faults.
     pub network: Vec<NetworkEvent>,
@@ -712,7 +714,7 @@ pub struct Response {
     pub has_fault_had_effect: bool,
     /// The active faults that have had an effect.
     pub effective_faults: Vec<u32>,
-    /// The details of `lost`, and the unsynced writes that survived.
+    /// The details of the changes in `lost`, plus the unsynced writes that survived.
     pub losses: Losses,
     /// Whether the node has written to its disk. Always false if the disk cannot lose power.
     pub has_written: bool,
@@ -736,18 +738,19 @@ pub struct Response {
     pub stacks: Vec<Stack>,
     /// The answer to [`Request::ends_coverage`].
     pub coverage: CoverageReport,
-    /// The files that the node has used. For a `pack` request, the files packed with contents.
+    /// The files that the node has used. For a `pack` request, those whose contents were packed.
     #[doc(hidden)]
     pub used_files: Vec<UsedFile>,
-    /// How long random stalls delayed the last process exit in this request, in nanoseconds.
+    /// For the last process that exited in this request: the nanoseconds by which random stalls
+    /// delayed its exit.
     #[doc(hidden)]
     pub exit_delay: u64,
     /// The last process that has crashed during the request.
     pub crash: Option<Crash>,
     /// Warnings that this node has not reported before.
     pub warnings: Vec<Warning>,
-    /// Whether a program has ever started an Antithesis SDK whose output the tracer has not
-    /// received. This can become false again, because an SDK's first output takes a moment.
+    /// Whether a program has started an Antithesis SDK, but the tracer has received no output from
+    /// that SDK. This can become false again, because an SDK's first output takes a moment.
     pub has_unread_sdk: bool,
     /// The size in bytes of a new copy of a node, or `None` if the node could not be copied. After
     /// [`SnapshotRequest::EndRun`], the resident memory of the tracer itself.

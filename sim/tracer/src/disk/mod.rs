@@ -98,12 +98,12 @@ pub(crate) struct Disk {
     journal: BTreeMap<Sequence, Change>,
     /// An index of `journal`: the sequence numbers of the changes that involve each inode.
     involving: BTreeSet<(InodeId, Sequence)>,
-    /// On ext4, changes below this sequence number are expected, but not guaranteed, to be durable:
-    /// a transaction may have ended early. Only [`Survival::Reorder`] and [`Survival::Any`] can
-    /// lose such a change, and only while it is still in `journal`.
+    /// On ext4, changes below this sequence number are expected to be durable. That is not
+    /// guaranteed, because a journal transaction may have ended early. Only [`Survival::Reorder`]
+    /// and [`Survival::Any`] can lose such a change, and only while it is still in `journal`.
     expected: Sequence,
     cached: BTreeMap<InodeId, CachedFile>,
-    /// The open files from `O_TMPFILE` that have no name yet.
+    /// The open files that were created with `O_TMPFILE` and have no name yet.
     unnamed: BTreeSet<InodeId>,
     dirty: BTreeMap<InodeId, DirtyFile>,
     /// The files with unsynced writes, by the time at which they became dirty.
@@ -114,7 +114,7 @@ pub(crate) struct Disk {
     has_written: bool,
     /// Whether a program has changed a file through a memory mapping.
     has_stored: bool,
-    /// The latest append that crossed a block boundary, with the page in which it ended.
+    /// The inode, last page and sequence number of the latest append that crossed a block boundary.
     last_crossing: Option<(InodeId, u64, Sequence)>,
 }
 

@@ -16,7 +16,8 @@ pub(super) type Choose<'a> = &'a mut dyn FnMut(usize) -> usize;
 pub(super) struct FileChoices {
     /// The possible sizes, in ascending order.
     pub(super) sizes: Vec<u64>,
-    /// Groups of writes. Any prefix of a group can survive, whatever the size and the other groups.
+    /// Groups of writes. Any prefix of a group can survive, independently of the file's size and of
+    /// the other groups.
     pub(super) groups: Vec<Vec<Write>>,
     /// The writes from this page on form one group. Each earlier page has a group of its own.
     pub(super) first_ordered_page: u64,
@@ -54,7 +55,7 @@ impl Disk {
         }
         let Some(&last) = sequences[..choose(sequences.len() + 1)].last() else { return };
         // Assume that the journal committed as early as possible, right after the last surviving
-        // change. A writeback that ended after that time was still in progress.
+        // change. Treat any writeback that ended later as unfinished.
         let committed_at = self.journal[&last].at;
         self.reschedule_writeback(|ends_at| if ends_at > committed_at { u64::MAX } else { 0 });
         self.commit_journal(last.successor());
@@ -69,8 +70,8 @@ impl Disk {
         }
     }
 
-    /// Returns the sequence number from which writes can no longer grow the file. Their new size
-    /// would be journaled after a lost change, and so be lost too.
+    /// Returns the sequence number at or after which no write can grow the file. The new size from
+    /// such a write would follow a lost change in the journal, so it would be lost too.
     pub(super) fn growth_limit(&self, id: InodeId) -> Sequence {
         let lost = match self.model {
             FilesystemModel::Ext4 => self.optional_changes().next(),

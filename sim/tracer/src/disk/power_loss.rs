@@ -16,8 +16,9 @@ impl Disk {
         self.lose_power_with(survival, &mut |count| random.below(count as u64) as usize)
     }
 
-    /// Simulates the power loss that `choices` select. Shrinking can leave choices that do not fit
-    /// the disk. A choice that is too large is clamped, and a missing one is 0 (least survives).
+    /// Simulates the power loss that `choices` select. After shrinking, the choices may not fit the
+    /// disk, so a choice that is too large is clamped. A missing choice counts as 0, which selects
+    /// the outcome that keeps the least.
     pub(crate) fn lose_power_as(&mut self, choices: &[u64]) -> Losses {
         let mut choices = choices.iter();
         self.lose_power_with(Survival::Any, &mut |count| {
@@ -71,8 +72,8 @@ impl Disk {
         paths
     }
 
-    /// Commits what is durable in the usual case: no transaction has ended early, and no writeback
-    /// was slower than the commit that followed it.
+    /// Commits the changes that are normally durable. Assumes that no journal transaction ended
+    /// early, and that every writeback finished before the next commit.
     fn commit_expected(&mut self) {
         self.reschedule_writeback(|_| 0);
         self.commit_journal(self.expected);
@@ -106,8 +107,8 @@ impl Disk {
             _ => Some((Sequence::default(), 0)),
         };
         let Some((sequence, end)) = cut else { return FileOutcome { size, writes } };
-        // On ext4, the size covers all the torn write's bytes in its last surviving page, even
-        // those after the tear.
+        // On ext4, the file size can extend past the tear. It includes all bytes of the torn write
+        // that fall into the write's last surviving page.
         let started = writes.iter().filter(|it| it.sequence == sequence && it.offset < end);
         let size = match self.model {
             FilesystemModel::Ext4 => started.map(Write::implied_size).fold(size, u64::max),

@@ -176,8 +176,8 @@ fn notes(process: &CoreProcess<'_>) -> io::Result<Vec<u8>> {
             }
         }
     }
-    // The kernel's auxiliary vector lists the host's CPU features, and a debugger would look for
-    // their registers in the core. Substitute the values of the CPU model.
+    // The kernel's auxiliary vector lists the host's CPU features, so a debugger would expect the
+    // matching registers in the core. Report the features of the emulated CPU instead.
     let mut auxiliary = fs::read(format!("/proc/{}/auxv", process.host_tid))?;
     for [key, value] in auxiliary.as_chunks_mut::<8>().0.as_chunks_mut::<2>().0 {
         let fixed = cpu_model::auxiliary_values().into_iter().find(|it| it.0.to_le_bytes() == *key);

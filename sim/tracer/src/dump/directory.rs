@@ -7,8 +7,9 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// The name and header of the file that marks a directory as a dump and keeps its secrets out of
-/// Git. The header is followed by one comment line for each file and directory in the dump.
+/// The name and header of the marker file, which identifies a directory as a dump. The marker also
+/// makes Git ignore the dump, which may contain secrets. After the header, the marker has one
+/// comment line for each file and directory in the dump.
 const MARKER: (&str, &str) =
     (".gitignore", "# A dump of squall, which the next one replaces.\n*\n");
 
@@ -69,7 +70,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns the files that were omitted since the last call. A long list is cut.
+    /// Returns the files that were omitted since the last call. A long list is truncated.
     pub(crate) fn take_omissions(&mut self) -> Vec<String> {
         const MAX_LISTED: usize = 5;
         let mut omissions = std::mem::take(&mut self.omissions);

@@ -19,8 +19,8 @@ pub(super) struct StoppedThread {
     pub(super) tracee: Tracee,
 }
 
-/// Dumps the process of the thread `host_tid` into `directory`. All its threads must be in a
-/// ptrace-stop. `host_tid` is listed first. `signal` is the signal that it received, or 0.
+/// Dumps the process of the thread `host_tid` into `directory`, with that thread listed first. All
+/// threads must be in a ptrace-stop. `signal` is the signal that `host_tid` received, or 0.
 pub(crate) fn dump_process(
     writer: &mut Writer,
     directory: &Path,

@@ -36,7 +36,7 @@ pub(super) const FILES: &str = "files";
 /// The owner and mode that an image gives a file.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ownership {
-    /// The path relative to the root, without symbolic links in its parent.
+    /// The path relative to the root. Only its last component may be a symbolic link.
     #[serde(with = "serde_bytes")]
     pub(super) path: Vec<u8>,
     pub(crate) mode: u32,
@@ -219,7 +219,7 @@ pub(crate) fn load_packed(path: &Path, cache: &Path) -> io::Result<(Archive, Str
         cache.limits.bytes -= bytes;
         cache.limits.entries -= entries;
     }
-    // Reject symlinks here: the tracer reads and mounts on these paths without resolving them.
+    // Reject symlinks, because the tracer reads and mounts over these paths without resolving them.
     for name in ["etc", "run", "var"] {
         if root_of(&index.host).join(name).is_symlink() {
             return invalid(format!("its /{name} is a symbolic link"));

@@ -27,7 +27,7 @@ struct Entry {
     /// The path below the root of the copy.
     path: PathBuf,
     metadata: Metadata,
-    /// A text that changes whenever the entry must be copied again.
+    /// A summary of the entry's path and metadata. If it changes, the entry must be copied again.
     stamp: String,
 }
 

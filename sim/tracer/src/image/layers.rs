@@ -19,12 +19,13 @@ use std::time::Duration;
 use tar::EntryType;
 
 const WHITEOUT_PREFIX: &[u8] = b".wh.";
-/// After [`WHITEOUT_PREFIX`], marks an opaque whiteout: it hides a directory's earlier entries.
+/// The name that follows [`WHITEOUT_PREFIX`] in an opaque whiteout. Such a whiteout hides a
+/// directory's entries from earlier layers.
 const OPAQUE: &[u8] = b".wh..opq";
 /// Modification times are clamped to 2024-12-31, one day before a run's clocks begin.
 pub(super) const LATEST_SECONDS: u64 = 1_735_603_200;
-/// Files with these extensions keep their times, because `.pyc` files and JVM class archives record
-/// those times.
+/// The modification times of files with these extensions are not clamped, because `.pyc` files and
+/// JVM class archives record the times of their sources.
 const UNCLAMPED_EXTENSIONS: [&str; 2] = ["jar", "py"];
 /// The latest time that all of the host's file systems can store.
 const STORABLE_SECONDS: u64 = i32::MAX as u64;
@@ -64,7 +65,7 @@ struct Entry {
     uid: u32,
     gid: u32,
     modified: Duration,
-    /// The last layer that has this entry, or an entry below it.
+    /// The last layer that contains this entry or any of its descendants.
     layer: usize,
 }
 
@@ -99,7 +100,7 @@ impl Tree<'_> {
         let mut file = source.open_file(name)?;
         let mut stored = Hashing::new(&mut file);
         let actual = self.read_layer(&mut stored);
-        // A wrong digest explains a failure to decode the layer, so it is reported first.
+        // Report a digest mismatch before a decoding error, because the mismatch explains it.
         verify_name(name, &stored.finish()?)?;
         let actual = actual.map_err(about(format_args!("layer {}", self.layer)))?;
         if actual != hash {

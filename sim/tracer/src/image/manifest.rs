@@ -43,7 +43,8 @@ impl Manifest {
         let config = source.read_text(&config_name)?;
         let parsed = parse(&config_name, &config)?;
         let platform = platform_of(&parsed);
-        // Accept a packed image of any architecture: its repro is refused later, with a remedy.
+        // Accept a packed image of any architecture. A later check refuses a repro from another
+        // architecture, and tells the user what to do.
         if !is_native(&platform) && !super::pack::is_packed(&config) {
             return refuse_platforms(&platform);
         }

@@ -35,7 +35,7 @@ pub enum Location<'a> {
     Path {
         /// The directory or the archive.
         path: &'a Path,
-        /// The tag that selects one of several images there.
+        /// The tag that selects an image, if `path` contains several.
         tag: Option<&'a str>,
     },
     /// The name of an image to export with the installed `docker`, `podman` or `skopeo`.

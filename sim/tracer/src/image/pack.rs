@@ -1,5 +1,6 @@
-//! Writes the archives of `squall pack`: the format of `docker save`, plus three files. The host,
-//! each image and each bind mount are each packed as an image with only the files that a run used.
+//! Writes the archives of `squall pack`, which have the format of `docker save` plus three files.
+//! The host's file system, each image and each bind mount become separate images in the archive.
+//! These images contain only the files that a run used.
 
 use super::cache::{CONFIG, DIRECTORIES, FILES, Ownership};
 use super::source::{Hashing, hash};

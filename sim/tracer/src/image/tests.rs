@@ -1,5 +1,5 @@
-//! Unpacks images that the tests write, including hostile ones whose entries point at a directory
-//! beside the cache.
+//! Tests of unpacking images. Some of the images are hostile: their entries point at a directory
+//! outside the cache.
 
 use super::cache::{Cache, read_directories};
 use super::layers::Limits;

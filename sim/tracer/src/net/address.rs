@@ -9,8 +9,8 @@ use std::ops::RangeInclusive;
 /// The range of ephemeral ports (`net.ipv4.ip_local_port_range`).
 const EPHEMERAL: RangeInclusive<u16> = 32768..=60999;
 
-/// Stands for `::1` inside the network stack. This is the broadcast address of the loopback
-/// network, so no IPv4 socket can use it.
+/// The IPv4 address that represents `::1` inside the network stack. No IPv4 socket can use this
+/// address, because it is the broadcast address of the loopback network.
 pub(crate) const IPV6_LOOPBACK: Ipv4Addr = Ipv4Addr::new(127, 255, 255, 255);
 
 /// Returns true for a multicast or broadcast address, which the network stack does not support.

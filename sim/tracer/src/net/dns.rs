@@ -6,8 +6,8 @@ use super::{Datagram, IpHeader, Packet, Stack};
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 pub(super) const PORT: u16 = 53;
-/// The name server's address if `/etc/hosts` does not list the cluster. Lookups then depend on DNS,
-/// so the server answers at this address even if a program has bound port 53.
+/// The address that a node uses for its name server when `/etc/hosts` does not list the cluster.
+/// Lookups then depend on DNS, so the server answers here even if a program has bound port 53.
 pub(crate) const RESERVED_NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
 
 const HEADER_SIZE: usize = 12;
@@ -33,8 +33,8 @@ pub(super) struct NameServer {
     pub(super) hosts: String,
     pub(super) faults: Vec<DnsFault>,
     pub(super) shuffles_addresses: bool,
-    /// Whether a program has ever bound UDP port 53. If so, this server stops answering at
-    /// 127.0.0.1, because lookups there must fail with a temporary error while the program is down.
+    /// Whether a program has ever bound UDP port 53. If so, the built-in server stops answering at
+    /// 127.0.0.1, so that lookups fail with a temporary error while that program is down.
     pub(super) is_replaced: bool,
 }
 

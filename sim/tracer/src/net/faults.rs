@@ -19,11 +19,11 @@ pub enum ConnectionAction {
         /// Whether the segments sent by this node are discarded.
         outbound: bool,
     },
-    /// When this node responds on an accepted connection, both ends receive an RST instead.
+    /// The node's response on an accepted connection is discarded, and both ends receive an RST.
     CutResponse,
 }
 
-/// A fault of some of a node's TCP connections.
+/// A fault that affects some of a node's TCP connections.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ConnectionFault {

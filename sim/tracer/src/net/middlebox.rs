@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Middlebox {
-    /// The broken connections, each with the client's half of the connection id. An entry survives
-    /// the closing of its socket and a reboot of the node.
+    /// The broken connections, each with the client's half of the connection id. An entry remains
+    /// after its socket is closed, and after the node reboots.
     broken: BTreeMap<Tuple, (u32, ConnectionAction)>,
     pub(super) cuts: Vec<ConnectionFault>,
 }

@@ -195,8 +195,8 @@ pub(super) struct Socket {
     /// Whether this socket sent its FIN before it received the peer's, and so passes through
     /// TIME_WAIT.
     pub(super) closed_first: bool,
-    /// Whether the send buffer has been too full to be writable, so that `EPOLLOUT` must be
-    /// signalled when it drains.
+    /// Whether the send buffer has been too full for writing. If so, `EPOLLOUT` must be signalled
+    /// when the buffer drains.
     pub(super) was_unwritable: bool,
     pub(super) last_heard: u64,
     pub(super) keepalive_probes: u32,
@@ -277,12 +277,13 @@ impl Socket {
         match self.options.unsent_low_water {
             0 => free,
             limit if self.unsent() >= limit => 0,
-            // Linux checks the limit before each buffer of up to 64 KiB.
+            // Linux checks `TCP_NOTSENT_LOWAT` only before it starts a buffer of up to 64 KiB.
             limit => free.min(limit.max(1 << 16)),
         }
     }
 
-    /// Returns the number of bytes that Linux would not have sent yet.
+    /// Returns the number of buffered bytes that are held back or do not fit into the send window.
+    /// Linux would already have sent all other bytes.
     pub(super) fn unsent(&self) -> usize {
         self.sender.unsent() - self.sender.sendable(self.loopback) + self.deferral.held()
     }

@@ -162,7 +162,7 @@ impl Stack {
         }
     }
 
-    /// Replaces the stack by one without sockets. Dropped connections stay dropped.
+    /// Resets the stack, which discards all sockets. Connections that were dropped stay dropped.
     pub(crate) fn reboot(&mut self, address: Ipv4Addr, settings: &Settings, seed: u64) {
         let middlebox = take(&mut self.middlebox);
         *self = Stack { middlebox, ..Stack::new(address, settings.tcp, seed) };

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-/// The most bytes reported per tracer response. Loopback traffic takes no virtual time, so nothing
-/// else limits it.
+/// The maximum number of bytes reported in one tracer response. Loopback traffic takes no virtual
+/// time, so it would otherwise be unbounded.
 const MAX_BYTES: usize = 16 << 20;
 
 /// An event of an outgoing TCP connection.
@@ -38,7 +38,7 @@ pub enum TapEnd {
     Reset,
     TimedOut,
     Unreachable,
-    /// The connection goes on, but has carried too much data to be reported.
+    /// The connection stays open, but is no longer reported because there was too much data.
     Overflow,
 }
 

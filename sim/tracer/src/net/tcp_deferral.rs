@@ -128,7 +128,8 @@ impl Stack {
         self.deliver_loopback();
     }
 
-    /// Offers a newly established connection to its listener, or defers that until data arrives.
+    /// Adds a newly established connection to its listener's accept queue. With `TCP_DEFER_ACCEPT`,
+    /// this is postponed until data arrives or the delay expires.
     pub(super) fn offer_connection(&mut self, id: SocketId, listener: SocketId) {
         let socket = &mut self.sockets[id];
         match socket.options.accept_delay {

@@ -17,8 +17,8 @@ const ORPHAN_TIMEOUT: u64 = 102_200_000_000;
 /// The maximum number of SYN-ACK retransmissions (`net.ipv4.tcp_synack_retries`).
 const SYN_ACK_RETRIES: u32 = 5;
 
-/// The SYN retransmission at which an unreachable host fails `connect`. ARP gives up after 3 s,
-/// which is the time of the second retransmission.
+/// The number of SYN retransmissions after which `connect` to an unreachable host fails. ARP gives
+/// up after 3 s, which is the time of the second retransmission.
 const ARP_FAILURE_RETRIES: u32 = 2;
 
 #[derive(Clone, Debug)]
@@ -95,8 +95,8 @@ fn give_up_time(socket: &Socket, default_timeout: u64) -> Option<u64> {
     Some(socket.sender.stalled_since?.saturating_add(timeout))
 }
 
-/// Returns true if an orphaned connection has passed its FIN_WAIT2 timeout, so that Linux would
-/// have freed it. A loopback connection has no such timer, and stays in the stack afterwards.
+/// Returns true if an orphaned connection has passed its FIN_WAIT2 timeout. Linux would have freed
+/// such a connection, but here a loopback connection has no such timer and so stays in the stack.
 pub(super) fn has_timed_out_in_fin_wait(socket: &Socket, now: u64) -> bool {
     matches!(socket.owner, Owner::Orphan { .. })
         && socket.sender.is_finished()
@@ -124,8 +124,8 @@ impl Stack {
             (socket.sender.retransmit_at, Timer::Retransmit),
             (keepalive_time(socket), Timer::Keepalive),
         ];
-        // An established loopback connection needs only the first two timers. Only a SYN can be
-        // lost on loopback, when the listener's backlog is full.
+        // An established loopback connection needs only the first two timers, because it loses no
+        // segments. Loopback can lose only a SYN, when the listener's backlog is full.
         let count = if socket.is_reliable() && !socket.is_connecting() { 2 } else { timers.len() };
         timers.into_iter().take(count).filter_map(|(time, timer)| Some((time?, timer))).min()
     }

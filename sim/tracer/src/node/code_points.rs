@@ -156,7 +156,8 @@ impl Node {
             }
             CodePoint::Offset { file, offset, .. } => (file, *offset),
         };
-        // During an upgrade, a node has two builds with the same name, and each has its own points.
+        // During an upgrade, a node has two builds of a file under one name. Each build has its own
+        // points, so compare the checksums.
         let matches_build = |other: &Point, mapping: &Mapping| match other.code {
             CodePoint::Offset { offset, .. } => {
                 point_at_offset(host_tid, mapping, offset).as_ref() == Some(&other.code)

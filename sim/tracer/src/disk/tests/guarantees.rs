@@ -6,7 +6,7 @@
 use crate::disk::*;
 use std::ops::Range;
 
-/// The values that something has had since its last sync. The last one is current.
+/// The successive values of one item on the disk since its last sync. The last value is current.
 type History<T> = Vec<T>;
 
 fn keep_last<T>(history: &mut History<T>) {

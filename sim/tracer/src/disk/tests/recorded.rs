@@ -233,7 +233,8 @@ fn seeded_power_losses_keep_what_posix_guarantees() {
     });
 }
 
-/// Compares with the file sizes of the untorn outcomes, which are the sizes that real ext4 shows.
+/// Checks that a torn write leaves only file sizes that an untorn outcome can also leave. Real ext4
+/// shows no other sizes.
 #[test]
 fn torn_writes_on_ext4_leave_no_other_sizes() {
     check_cases(|Case { sequence, .. }| {
