@@ -22,11 +22,11 @@ pub(crate) const PROBE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 1, 255, 254);
 #[derive(Default)]
 pub(crate) struct Addresses {
     fixed: VecMap<NodeId, Ipv4Addr>,
-    /// The addresses that differ from the default. `published` has what the names resolve to.
+    /// The nodes' addresses, where they differ from the default. Names resolve to `published`.
     current: VecMap<NodeId, Ipv4Addr>,
     published: VecMap<NodeId, Ipv4Addr>,
     aliases: Vec<(NodeId, String)>,
-    /// The former addresses to which connections fail, rather than time out.
+    /// Former addresses of nodes. Connections to these addresses fail rather than time out.
     pub(crate) unreachable: Vec<Ipv4Addr>,
     version: u32,
 }

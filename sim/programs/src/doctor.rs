@@ -51,8 +51,8 @@ pub(crate) fn missing_programs(config: &Config, roster: &Roster) -> Vec<Finding>
     findings
 }
 
-/// If `words` runs an interpreter on a script that the node lacks, returns the script. Only a bare
-/// file name can be missing, because a plan gives scripts on the host absolute paths.
+/// If `words` runs an interpreter on a script that the node lacks, returns the script. Checks only
+/// bare file names, because planning has already made the paths of host scripts absolute.
 fn missing_script<'w>(words: &'w [String], program: &Program) -> Option<&'w String> {
     const INTERPRETERS: [&str; 8] = ["bash", "java", "node", "perl", "php", "python", "ruby", "sh"];
     let name = words.first()?.rsplit('/').next()?;

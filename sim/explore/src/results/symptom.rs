@@ -15,14 +15,14 @@ pub use crate::compat::symptom::*;
 /// Maximum number of characters of a message that are included in a cause.
 const CAUSE_CHARS_MAX: usize = 120;
 
-/// The cause of a real program's crash ends with this separator and the name of a function.
+/// In the cause of a real program's crash, this text precedes the function name at the end.
 const FUNCTION_SEPARATOR: &str = ", in function ";
 
 /// The signature of a run without a verdict, such as one that hangs.
 pub const UNDECIDED_SIGNATURE: &str = "undecided";
 
-/// Pairs of a signature and the signature under which it is grouped. The linearizability checker
-/// has two names for the same anomaly, depending on which of its algorithms finds it.
+/// Maps a signature to the signature under which it is grouped. The linearizability checker has two
+/// names for the same anomaly, depending on which of its algorithms finds it.
 const MERGED_SIGNATURES: [(&str, &str); 1] =
     [("linearizable/two-values-at-once", "linearizable/no-order")];
 

@@ -86,8 +86,8 @@ impl Shrinker<'_, '_> {
         rerun.is_ok_and(|rerun| rerun.symptom().as_ref() == Some(&self.symptom))
     }
 
-    /// Records the original duration in a candidate that is shorter. Otherwise the default
-    /// deadlines of programs would shrink too, and a correct program could miss them.
+    /// If `plan` shortens the run, records the original duration in its config. Otherwise the
+    /// programs' default deadlines would shrink too, and a correct program could miss them.
     pub(super) fn with_original_deadlines(&self, plan: Plan) -> Plan {
         let duration = self.best.scenario.duration;
         if !self.subject.starts_programs()

@@ -9,7 +9,7 @@ use squall_engine::units::SpanRange;
 
 /// The `[config]` key under which a plan of real programs lists the commands.
 pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
-/// The key for the period in which a command may start. Without it, it never starts in the storm.
+/// The key for a command's start period. A command without this key never starts in the storm.
 const PERIOD_KEY: &str = "starts";
 /// The number of bisection steps for each end of a period.
 const BISECTION_STEPS: usize = 4;

@@ -56,7 +56,7 @@ fn first_words(cause: &str) -> Vec<String> {
     tokens.flat_map(split_words).take_while(fits).collect()
 }
 
-/// Returns the runs of ASCII letters, digits and underscores in `text`, in lower case.
+/// Splits `text` into lower-case words of ASCII letters, digits and underscores.
 fn split_words(text: &str) -> Vec<String> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     words.filter(|word| !word.is_empty()).map(str::to_ascii_lowercase).collect()

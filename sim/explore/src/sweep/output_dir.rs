@@ -215,8 +215,8 @@ impl OutputDir {
         self.write(SUMMARY_FILE, (crate::pretty(summary) + "\n").as_bytes())
     }
 
-    /// Returns the still unreported repros of killed sweeps. Each repro written after this call
-    /// also counts as unreported, until [`OutputDir::mark_reported`] is called.
+    /// Returns the repros that killed sweeps wrote but never reported. Each repro written after
+    /// this call also counts as unreported, until [`OutputDir::mark_reported`] is called.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or written.

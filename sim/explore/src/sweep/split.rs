@@ -121,7 +121,7 @@ struct GroupDetails {
 type ExaminedSample = (ShrunkSample, Option<Circumstances>);
 
 impl GroupDetails {
-    /// Records the details of `group`. `all` has the shrunk runs, and `own` represents the group.
+    /// Records the details of `group`, given its representative run `own` and `all` shrunk runs.
     fn add(&mut self, group: &Finding, own: &ExaminedSample, all: &[Option<ExaminedSample>]) {
         self.obstacles.insert(group.stem.clone(), own.0.obstacles.clone());
         let Some(mut circumstances) = own.1.clone() else { return };

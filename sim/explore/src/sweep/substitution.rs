@@ -21,8 +21,9 @@ pub(super) type RecordedRun = (FinishedRun, CausalHistoryReader);
 /// The time and the place of each witness, and of the violation.
 type Evidence = Vec<(Time, Option<NodeId>)>;
 
-/// Replaces each partition by a crash, and returns the new run if it has the same violation. Skips
-/// runs that had no crash: their bug could otherwise be confused with a bug that needs a restart.
+/// Replaces each partition by a crash, and returns the new run if it has the same violation.
+/// Returns `None` if `original` had no crash, because adding one could confuse its bug with a bug
+/// that needs a restart.
 pub(super) fn replace_partitions(
     subject: &dyn Subject,
     original: &RecordedRun,

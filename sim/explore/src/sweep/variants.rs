@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Circumstances {
     faults: VecSet<&'static str>,
-    /// Other kinds of fault that cause the very same violation.
+    /// The kinds of fault after partitions are replaced by crashes, if the violation is the same.
     equivalent_faults: Option<VecSet<&'static str>>,
     /// The kinds of dropped message. A client's requests and responses all count as `""`.
     losses: VecSet<String>,
@@ -93,8 +93,9 @@ fn is_same_bug(
         return needs.is_detected_late && other_needs.is_detected_late
             || !needs.last_steps.is_disjoint(&other_needs.last_steps);
     }
-    // A history checker's reason code depends on what clients happened to observe, so ignore it.
-    // The same kinds of lost message identify one bug. The same kinds of fault are too unspecific.
+    // Ignore a history checker's reason code, which depends on what clients happened to observe.
+    // Two groups are one bug if they need the same kinds of lost message. Needing the same kinds of
+    // fault is not specific enough.
     let property = property_of(one);
     (Consistency::from_name(property).is_some() || property == ISOLATION.name)
         && property == property_of(other)
@@ -120,8 +121,9 @@ pub(super) fn merge_variants(
     has_programs: &dyn Fn(&FailureGroup) -> bool,
 ) -> Vec<(FailureGroup, Vec<FailureGroup>)> {
     let is_variant = |one: &FailureGroup, other: &FailureGroup| {
-        // Equal causes mean the same bug. For real programs an equal signature is enough, because
-        // they shrink too little for their remaining faults to tell bugs apart.
+        // Groups with the same signature and cause are one bug. For real programs this holds even
+        // without a cause: their plans shrink too little for the remaining faults to tell bugs
+        // apart.
         if (one.finding.cause.is_some() || has_programs(one))
             && one.finding.signature == other.finding.signature
             && is_comparable(&one.finding, &other.finding)

@@ -70,7 +70,7 @@ pub trait SweepEnvironment: Sync {
     /// finished or abandoned that task.
     fn set_current_task(&self, _thread: usize, _: Option<Task>) {}
 
-    /// Returns true if a run with several failures is rerun to get a repro for each later failure.
+    /// Returns true to rerun a run with several failures, so that each failure gets its own repro.
     #[doc(hidden)]
     fn reruns_later_failures(&self) -> bool {
         true
@@ -85,7 +85,8 @@ pub trait SweepEnvironment: Sync {
     /// Called after each run. Blocks the worker thread until it returns.
     fn ended(&self, _: Task, _: &FinishedRun) {}
 
-    /// Called after a rerun that reproduces a run's later failure. `sets` has its overrides.
+    /// Called after each rerun that reproduces one of a run's additional failures. `sets` holds the
+    /// settings that the rerun overrides.
     #[doc(hidden)]
     fn rerun_ended(&self, _: Task, _: &FinishedRun, _sets: &[String]) {}
 

@@ -99,7 +99,7 @@ pub fn measure(
     repro.variants = FailureRate::new(family, counts.failing, counts.runs);
 }
 
-/// Returns true if a repro has no failure rate, or its rate rests on too few failures.
+/// Returns true if a repro has no failure rate, or the rate is based on too few failures.
 #[must_use]
 pub fn needs_measuring(repro: &StoredRepro) -> bool {
     repro.variants.as_ref().is_none_or(|rate| rate.failing < USEFUL_FAILURES)

@@ -23,7 +23,7 @@ const UNMEASURED_ROUNDS: u32 = 100;
 /// The maximum number of variants per family for Rust nodes. Their runs are cheap, so many can be
 /// used to catch a fix that only makes the bug rarer.
 const RUST_ROUNDS_MAX: u64 = 1_000;
-/// The budget for fresh variants of Rust nodes. At least `ROUNDS` are run even if they exceed it.
+/// The budget for fresh variants of Rust nodes. `ROUNDS` variants run even if they cost more.
 const RUST_FRESH_COST: u64 = 20_000_000;
 /// The maximum number of variants that are tried per required pass.
 const ATTEMPTS_PER_PASS: u32 = 4;
@@ -183,14 +183,15 @@ struct Verifier<'a> {
     required_passes: u32,
     /// The number of variants of each family.
     rounds: u32,
-    /// How many variants alternate between the families. Later ones are of the measured family.
+    /// The number of initial variants that cycle through all families. Later variants all come from
+    /// the measured family.
     shared_runs: u32,
     runs: u32,
     passed: u32,
     same_failure: Option<FailedRun>,
     other_failure: Option<FailedRun>,
     undecided: Option<String>,
-    /// The reason for the latest vacuous variant of the measured family.
+    /// Explains the most recent vacuous run among the measured family's variants.
     vacuity: String,
     fresh_coverage: Coverage,
 }
@@ -255,7 +256,8 @@ impl<'a> Verifier<'a> {
     }
 
     fn verdict(&self) -> Verdict {
-        // Ignore gaps without a waiver, such as `checks.sometimes`: they may need far more seeds.
+        // Ignore gaps that cannot be waived, such as `checks.sometimes`: covering them may take far
+        // more seeds.
         let mut gaps = self.fresh_coverage.gaps(true).into_iter();
         if self.same_failure.is_some() {
             Verdict::StillFails

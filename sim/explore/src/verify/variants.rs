@@ -124,7 +124,7 @@ impl<'a> Variants<'a> {
         Ok(plan)
     }
 
-    /// Returns the empty coverage for fresh variants.
+    /// Returns an empty `Coverage`, in which the caller collects the runs of fresh variants.
     pub(super) fn empty_coverage(&self) -> Coverage {
         self.planner
             .as_ref()
@@ -153,8 +153,8 @@ impl<'a> Variants<'a> {
         let (plan, outcome) = (&run.plan, &run.report.outcome);
         if self.is_shrunk(family) {
             let unexercised = describe_unexercised(&run.report, plan, None).into_iter().next();
-            // A correct system may refuse the few operations of a shrunk plan. The fresh variants
-            // show whether it still does any work.
+            // A shrunk plan has few operations, and a correct system may refuse them all. Rely on
+            // the fresh variants to show whether the system still does any work.
             if unexercised.is_some() || self.planner.is_some() {
                 return unexercised;
             }

@@ -66,7 +66,8 @@ impl FailedAssertions {
         outcome.stats.set_observations(&observations);
     }
 
-    /// Returns `error` unless an assertion had failed earlier. If one had, stores it in `outcome`.
+    /// Returns `error`, unless an assertion failed earlier. In that case, stores the error in
+    /// `outcome` instead.
     pub(crate) fn absorb_error(
         &self,
         error: PlanError,

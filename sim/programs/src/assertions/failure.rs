@@ -53,8 +53,8 @@ impl FirstFailure {
     }
 }
 
-/// Returns true if `status` belongs to the safety property `name`. A program's assertion can have
-/// the same name, but does not match.
+/// Returns true if `status` belongs to the safety property `name`, and not to a program's assertion
+/// with the same name.
 pub(crate) fn is_property(status: &PropertyStatus, name: &str) -> bool {
     status.form == PropertyKind::Always && status.name == name
 }

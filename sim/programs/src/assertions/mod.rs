@@ -58,10 +58,10 @@ struct NodeReports {
     reader: Reader,
     /// Reads the records that the tracer has detected outside the SDKs' dedicated file.
     detected_reader: Reader,
-    /// Whether `detected_reader` skipped a malformed line, which may not be SDK output at all.
+    /// Whether `detected_reader` skipped a malformed line. Such a line may not come from an SDK.
     has_skipped_line: bool,
     stray_reader: Reader,
-    /// The id of the first violated assertion found in a file that may not be SDK output.
+    /// The id of the first failed assertion found in an ordinary file, where it is not checked.
     stray_violation: Option<String>,
     /// Whether a kill truncated a record, which shows that the program buffers its SDK output.
     has_cut_record: bool,

@@ -7,8 +7,8 @@ use serde_json::{Deserializer, Map, Value};
 use std::fmt::Write;
 
 const MAX_DETAILS_CHARS: usize = 1000;
-/// The id of an assertion that the Go SDK itself fails when it is built without cgo. squall ignores
-/// it, because only the Antithesis platform needs cgo.
+/// The id of the Go SDK's own assertion that cgo is enabled. squall ignores its failure, because
+/// only the Antithesis platform needs cgo.
 const CGO_NOTICE: &str = "Go application under test compiled with CGO enabled";
 /// The file name that the Java SDK reports if the program has no assertion catalogue.
 const PLACEHOLDER_FILE: &str = "file";

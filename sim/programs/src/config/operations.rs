@@ -80,7 +80,7 @@ impl Declaration {
 }
 
 impl Argument {
-    /// Returns the ends of a valid `range` or `size`.
+    /// Returns the lower and upper bound of a valid `range` or `size`.
     pub(crate) fn bounds(&self) -> Option<(i64, i64)> {
         match self {
             Argument::Range(text) => parse_range(text),

@@ -229,7 +229,7 @@ impl Program {
         problem.map_or(Ok(()), |problem| Err(format!("`ready` of `{kind}` {problem}")))
     }
 
-    /// Returns the directory of the host in which commands start, if they do not start on the node.
+    /// Returns the working directory of commands, if it is a host directory and not the node's own.
     pub(crate) fn host_working_dir(&self) -> Option<&String> {
         if self.has_image() { None } else { self.working_dir.as_ref() }
     }
@@ -238,7 +238,8 @@ impl Program {
         self.image.is_some()
     }
 
-    /// Returns false if the node runs no program, whatever its image says.
+    /// Returns true if the node may run a program: it has a `command`, or an `image` whose
+    /// entrypoint the scenario has not cleared.
     pub(crate) fn may_have_command(&self) -> bool {
         let has_entrypoint = self.entrypoint.as_ref().is_none_or(|it| !it.is_empty());
         !self.command.is_empty() || self.has_image() && has_entrypoint

@@ -19,9 +19,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::mem::take;
 
-/// The name of the reserved map entries that hold keys for which the public types have no field. In
-/// `roles`, the entry's `since` holds the extra keys of [`Program`] and [`Ready`]. In `needs`, the
-/// entry's `has` holds `operations`.
+/// The name of a reserved map entry that carries settings for which the public types have no field.
+/// In `roles`, the entry's `since` holds the extra settings of [`Program`] and [`Ready`]. In
+/// `needs`, the entry's `has` holds `operations`.
 const CARRIER: &str = "\0keys";
 
 /// The `[config]` table.

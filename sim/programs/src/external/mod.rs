@@ -25,7 +25,7 @@ const DEFAULT_TIMEOUT: Span = Span::secs(10);
 const DISCOVERY: Span = Span::secs(30);
 /// The interval at which the external client checks whether the cluster's setup has finished.
 const POLL: Span = Span::millis(500);
-/// A cap on the extra wait for a verdict, in case a node reboots forever.
+/// Limits how long a run is extended for the routes' verdicts, in case a node reboots forever.
 const MAX_EXTRA_WAIT: Span = Span::secs(600);
 
 /// Returns how long routes and ordinary tests may keep failing after the faults. `None` is forever.
@@ -179,7 +179,7 @@ impl ExternalClient {
         let own = self.routes.iter().filter(|it| it.node == node);
         let due = own.map(|route| route.next_wake(self.timeout)).min()?;
         let cluster = run.cluster();
-        // Wait at least 1 us: if the node's clock runs fast, less may not advance the run's time.
+        // Wait at least 1 us. On a fast node clock, a shorter wait may not advance the run's time.
         let remaining = due.saturating_sub(cluster.elapsed()).max(Span::micros(1));
         Some(if cluster.is_set_up() { remaining } else { POLL })
     }

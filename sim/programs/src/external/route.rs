@@ -10,9 +10,11 @@ use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response, T
 use std::ops::Range;
 
 const REQUEST_INTERVAL: Span = Span::millis(500);
-/// The interval between bare connections. It is long, since some servers fork and log for each.
+/// The interval between bare connections. It is long, because some servers fork and log on every
+/// connection.
 const CONNECT_INTERVAL: Span = Span::secs(2);
-/// Consecutive successes needed to end an outage. Just one could miss a bad replica behind a proxy.
+/// How many consecutive successes end an outage. A single success could hide a broken replica
+/// behind a proxy.
 const RECOVERY_REQUESTS: usize = 10;
 /// How many bytes at the start of a response are kept.
 const PREFIX_SIZE: usize = 1024;
@@ -62,7 +64,7 @@ pub(crate) struct Route {
     pub(crate) samples: Vec<Sample>,
     /// The event at which each of `samples` ended.
     pub(crate) events: Vec<EventId>,
-    /// `None` until the route has a verdict. Then, when the faults ended, as of that verdict.
+    /// The end time of the faults, as known when the route got its verdict. `None` until then.
     pub(crate) judged: Option<Time>,
 }
 
@@ -116,7 +118,7 @@ impl Route {
 
     pub(super) fn send_if_due(&mut self, run: &Run, inputs: &mut Vec<Input>) {
         let now = run.cluster().elapsed();
-        // Measure from the due time: if the node was paused, the request waited in its backlog.
+        // Measure from the due time, because a request to a paused node waits in the backlog.
         let sent = self.due.unwrap_or(now);
         if self.attempt.is_some() || now < sent {
             return;
@@ -238,7 +240,7 @@ impl Route {
         self.events.push(squall::current().map_or(EventId::BEGINNING, |it| it.event));
     }
 
-    /// Records the requests that failed while the node was down, when no event could record them.
+    /// Records the requests that failed while the node was down and thus handled no events.
     pub(super) fn record_downtime(&mut self, cluster: &ClusterProgress) {
         if let Some(Attempt { sent, .. }) = self.attempt.take() {
             let end = cluster.status_since(self.node).max(sent);

@@ -97,9 +97,9 @@ impl<'a> Availability<'a> {
         matches!(kind, Some(KindSpec::Connection(it)) if it.action == ConnectionAction::Drop)
     }
 
-    /// Returns the fault that most likely made request `index` fail. The criteria, in order: the
-    /// fault is not a mere delay, was still active, began before the request, has just hit the
-    /// server itself, and is closest in time.
+    /// Returns the fault that most likely made request `index` fail. In order of priority, prefers
+    /// a fault that is more than a delay, was still active, began before the request, has just hit
+    /// the server itself, and is closest in time.
     fn preceding_fault(&self, route: &Route, index: usize) -> Option<&Injection> {
         let (previous, failed) = (&route.samples[index.checked_sub(1)?], &route.samples[index]);
         self.faults_of(route).filter(|it| Some(it.at) <= failed.ended).max_by_key(|it| {
@@ -197,7 +197,8 @@ impl<'a> Availability<'a> {
             let [client, owner] = [stale.client, stale.owner].map(|it| short_name(it, roster));
             sentence += &format!("; {client} still connects to the old address of {owner}");
         }
-        // Also report a later silent drop, since such a connection stays broken after the storm.
+        // Also report a later fault that silently dropped connections, since they stay broken after
+        // the storm.
         let is_later =
             |it: &Injection| stale.is_none() && fault.is_some_and(|first| first.at < it.at);
         let later = self.faults_of(route).rfind(|it| is_later(it) && self.is_silent_drop(it));
@@ -221,7 +222,7 @@ impl<'a> Availability<'a> {
         }
     }
 
-    /// Returns the checks that the routes passed. Used if this is the fault-free control run.
+    /// Returns the checks that the routes passed. Only a fault-free control run uses the result.
     pub(super) fn passed(&self, timeline: &Timeline, limit: Span) -> Vec<Topic> {
         let mut topics = Vec::new();
         for route in self.checked_routes() {
@@ -235,7 +236,7 @@ impl<'a> Availability<'a> {
         topics
     }
 
-    /// Returns the name of a route that has had too few requests after the faults for a verdict.
+    /// Returns the name of a route that cannot be judged: it had too few requests after the faults.
     pub(super) fn find_unjudged(&self) -> Option<String> {
         self.checked_routes().find(|it| it.judged.is_none()).map(|it| self.name(it))
     }

@@ -22,7 +22,7 @@ pub(crate) struct UnexpectedExit {
 #[derive(Default)]
 pub(crate) struct Exits {
     unexpected: Vec<(Moment, UnexpectedExit)>,
-    /// For each start of a program, a warning about a process that ended and was not replaced.
+    /// A warning, per program start, about a process that ended and was not replaced.
     missing: VecMap<(NodeId, JobId), (Moment, Waiver, String)>,
     /// Maps (succeeded, node, process name, status) to the exit count and the last exit's time.
     ended: VecMap<(bool, NodeId, String, String), (u64, Time)>,
@@ -37,7 +37,8 @@ impl Exits {
         self.unexpected.push((Moment::now(), exit));
     }
 
-    /// Records that a program exited with status 0 like a job, although it may be a service.
+    /// Records that a program exited with status 0 and was treated as a finished job, although it
+    /// may be a service.
     pub(crate) fn count_job(&mut self, node: NodeId) {
         let key = (false, node, "the service".to_string(), "status 0, taken as a job".to_string());
         self.ended.insert(key, (1, Moment::now().at));

@@ -57,7 +57,7 @@ pub(super) struct PortCheck<'a> {
     pub(super) config: &'a Config,
     /// Whether no fault is active and no node is missing, so that reads must succeed.
     pub(super) is_calm: bool,
-    /// The time within which a declared port must respond. If `None`, a failure is no violation.
+    /// How soon a declared port must respond. If `None`, a failed probe is not a violation.
     pub(super) timeout: Option<Span>,
 }
 

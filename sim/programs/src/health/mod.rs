@@ -130,8 +130,8 @@ impl Health {
     }
 }
 
-/// Returns the nodes that may serve for `node`. If its kind has roles, these are all nodes of the
-/// kind, because `node` may be a standby. Otherwise it is only `node`.
+/// Returns the nodes that may serve requests in place of `node`. If its kind has roles, `node` may
+/// be a standby, so the result is all nodes of the kind. Otherwise the result is just `node`.
 fn replicas_of(node: NodeId, config: &Config, roster: &Roster) -> Vec<NodeId> {
     let kind = kind_of(node, roster);
     let has_roles = config.programs.get(kind).is_some_and(|it| !it.roles.is_empty());
@@ -174,7 +174,7 @@ pub(crate) fn update_outcome(
         routes_before_faults: table.routes_before(&outcome.strikes),
         ..Observations::default()
     });
-    // Collect these before the epilogue. An exception there is reported with the exit it causes.
+    // Collect panics before the epilogue. A later panic is reported with the exit that it causes.
     let panics = run.health().panics.warnings(roster);
     let mut warnings = Vec::new();
     let (findings, unjudged) = Findings::collect(run, (plan, config), &external, &timeline);

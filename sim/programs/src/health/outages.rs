@@ -8,7 +8,7 @@ use squall::engine::scenario::Waiver;
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;
 
-/// How long the last requests to a route must have failed after the faults.
+/// How long a route must keep failing after the faults to cause a warning.
 const OUTAGE: Span = Span::secs(3);
 
 /// Returns a warning for each node with a route whose last requests have all failed.

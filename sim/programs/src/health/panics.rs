@@ -22,7 +22,7 @@ const MAX_PANICS: usize = 1000;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Origin {
     Output,
-    /// A redirected standard error, which a pipe may copy to the output later.
+    /// In redirected standard error. A pipe may later copy the same text to the output.
     Redirected,
     /// The tracer saw the main thread of the process with this id end.
     MainThread {
@@ -120,8 +120,8 @@ impl Panics {
         });
     }
 
-    /// Discards the recent panics of `node`, because they were not survived. Applies to the node's
-    /// other commands if `of_commands` is set, and otherwise to its program.
+    /// Discards the recent panics of `node`'s program, because the program did not survive them.
+    /// With `of_commands`, discards the recent panics of the node's other commands instead.
     pub(crate) fn discard_recent(&mut self, node: NodeId, of_commands: bool) {
         let now = Moment::now().at;
         self.seen.retain(|panic| {

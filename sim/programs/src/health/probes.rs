@@ -8,7 +8,8 @@ use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, TapEnd};
 use std::fmt::{self, Display};
 
 pub(super) const RETRY_INTERVAL: Span = Span::millis(500);
-/// A probe without a request sends a line break after this long, in case of `TCP_DEFER_ACCEPT`.
+/// A probe without a request sends a line break after this long, because a server that uses
+/// `TCP_DEFER_ACCEPT` accepts a connection only when data arrives.
 const DEFERRAL_WAIT: Span = Span::secs(1);
 
 /// Why an attempt of a probe has failed.

@@ -63,7 +63,7 @@ impl History<'_> {
     }
 }
 
-/// Why the drivers must keep sending requests. The variants are ordered by the time they need.
+/// Why the drivers must keep sending requests. Later variants need the drivers to run for longer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Demand {
     #[default]
@@ -96,8 +96,8 @@ impl ResponseLimits {
         histories.values().map(demand).max().unwrap_or_default()
     }
 
-    /// Judges every route. If a route is not known to work, repeats its `GET` first. Returns a
-    /// description of the first route that has no verdict.
+    /// Judges every route. If a route is not known to work, sends its `GET` again before judging
+    /// it. Returns a description of the first route that has no verdict.
     pub(super) fn check(
         self,
         epilogue: &mut Epilogue<'_>,

@@ -1,5 +1,5 @@
-//! Splits the text that programs send to a redirected standard error, or to a sanitizer's log file,
-//! into lines.
+//! Splits redirected text into lines. This is the text that programs send to a redirected standard
+//! error or to a sanitizer's log file.
 
 use crate::preview;
 use squall::prelude::NodeId;

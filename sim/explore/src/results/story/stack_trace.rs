@@ -130,7 +130,7 @@ fn find_end(lines: &[&str], first_frame: usize) -> usize {
     end
 }
 
-/// Returns true if line `at` is a part of a trace other than its message, such as a frame.
+/// Returns true if line `at` can continue a trace: a frame, a connective or a blank line.
 fn is_joining_line(lines: &[&str], at: usize) -> bool {
     let line = lines[at];
     // Go prints a function's name unindented, above its location.

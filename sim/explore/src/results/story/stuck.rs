@@ -53,8 +53,8 @@ fn key(call: &OperationRecord, with_kind: bool) -> (Option<&str>, Option<&str>) 
 }
 
 impl Outage {
-    /// Returns the outage's likely cause: the last lasting state change, or the fault at the start
-    /// of the outage, whichever is later.
+    /// Returns the outage's likely cause. This is the later of two events: the last state change
+    /// that persisted, and the fault at the start of the outage.
     pub(super) fn find_cause(&self, index: &EventIndex<'_>) -> Option<EventId> {
         self.last_lasting_change(index).max(self.first_fault(index))
     }

@@ -18,7 +18,8 @@ const DELIVERIES_MAX: usize = 5;
 /// The recipient and the text of a request.
 type Request<'a> = (NodeId, &'a str);
 
-/// Returns one list of events per operation that has a surplus request before `end`, latest first.
+/// Finds the operations with a surplus request before `end`, latest first. Returns one list of
+/// events for each.
 pub(super) fn find_surplus_requests(index: &EventIndex<'_>, end: EventId) -> Vec<Vec<EventId>> {
     let earlier = || index.history.iter().filter(|call| call.invoked < end);
     let (mut seen, mut found) = (Vec::new(), Vec::<Vec<EventId>>::new());
@@ -35,9 +36,10 @@ pub(super) fn find_surplus_requests(index: &EventIndex<'_>, end: EventId) -> Vec
     found
 }
 
-/// Pairs each delivery of a request with one of `calls`, which are identical operations. The last
-/// unpaired delivery counts as a retry of the oldest call that was then pending. Returns the
-/// deliveries during that call (latest first), followed by the call's invocation.
+/// Finds a surplus request among `calls`, which are identical operations. Each delivery of the
+/// request is paired with a pending call. The last unpaired delivery counts as a retry of the
+/// oldest call pending at that time. Returns the deliveries during the retried call (latest first),
+/// followed by its invocation.
 fn find_surplus(
     index: &EventIndex<'_>,
     calls: &[&OperationRecord],
@@ -64,7 +66,7 @@ fn find_surplus(
     Some(during.take(DELIVERIES_MAX).chain([retried.invoked]).collect())
 }
 
-/// Returns the request that `calls` most often cause. It must contain the calls' last argument.
+/// Returns the request that `calls` send most often, among those containing their last argument.
 fn usual_request<'a>(index: &EventIndex<'a>, calls: &[&OperationRecord]) -> Option<Request<'a>> {
     let argument = tokens(&calls.first()?.operation).skip(1).last()?;
     let first_request = |call: &&OperationRecord| {

@@ -92,7 +92,7 @@ impl Gap {
         Gap { is_vacuous: true, fix: fix.map(String::from), waiver, ..Gap::warning(label, problem) }
     }
 
-    /// Returns `vacuous` or `warning`. A note from a summary of release 0.1.3 gives `not checked`.
+    /// Returns `vacuous` or `warning`, or `not checked` for a note that release 0.1.3 stored.
     #[must_use]
     pub fn severity(&self) -> &'static str {
         if self.is_vacuous {
@@ -118,7 +118,7 @@ impl Gap {
         self.is_vacuous || self.is_denied
     }
 
-    /// Returns `None` for the scenario's own requirements, such as `checks.sometimes`.
+    /// Returns the gap's code, or `None` for a scenario's own requirement like `checks.sometimes`.
     fn code(&self) -> Option<&str> {
         if self.is_run_warning { Some(&self.label) } else { self.waiver.map(Waiver::name) }
     }
@@ -168,13 +168,13 @@ pub struct IntentCoverage {
     due: BTreeMap<String, bool>,
     /// One example warning per reason code. Only the alphabetically first message is kept.
     warnings: BTreeMap<String, String>,
-    /// Number of runs that had each code of `warnings`.
+    /// Maps each code in `warnings` to the number of runs that had that warning.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     warning_runs: BTreeMap<String, u64>,
     /// Number of runs with the warning `no-packets`. Only files that predate `warning_runs` set it.
     #[serde(default, skip_serializing_if = "is_zero")]
     runs_without_packets: u64,
-    /// What the crashes of real programs lost.
+    /// The data that real programs lost in crashes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) crash_losses: Option<CrashLosses>,
     /// Unused, but present in the files of earlier releases.

@@ -61,8 +61,9 @@ impl Coverage {
     pub(super) fn untested_gap(&self, all_passed: bool) -> Option<Gap> {
         let mut reasons = self.run_warnings();
         reasons.retain(is_untested);
-        // Ignore `no-packets` if `checks.sometimes` is set, since that check needs no traffic.
-        // `restart` does not count: all generated scenarios have it, and it only confirms a fault.
+        // Ignore `no-packets` if `checks.sometimes` is set, since that check needs no traffic. Its
+        // entry `restart` does not count: every generated scenario lists it, and it only shows that
+        // a fault occurred.
         if self.reached.iter().any(|(name, seen)| seen.asked && name != "restart") {
             reasons.retain(|reason| reason.waiver != Some(Waiver::NoPackets));
         }

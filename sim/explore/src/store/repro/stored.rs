@@ -34,7 +34,7 @@ pub struct StoredRepro {
 }
 
 impl StoredRepro {
-    /// Creates the contents of a file that says whether its plan is the result of shrinking.
+    /// Wraps `repro`, and records whether its plan is the result of shrinking.
     #[must_use]
     pub fn new(repro: Repro, is_shrunk: bool) -> StoredRepro {
         StoredRepro { shrunk: Some(is_shrunk), ..repro.into() }

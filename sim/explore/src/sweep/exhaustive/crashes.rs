@@ -26,7 +26,7 @@ const DUPLICATE: &str = "same disk and acknowledged operations as at an earlier 
 pub(super) struct CrashChoices {
     roster: Roster,
     nodes: Vec<NodeId>,
-    /// The time before the calm of the base run.
+    /// The duration of the base run's storm.
     storm: Span,
     /// The maximum number of power-loss outcomes per crash point. `None` for Rust nodes.
     limit: Option<u32>,
@@ -151,8 +151,8 @@ impl CrashChoices {
         list
     }
 
-    /// Returns true if a restarted program is ready, and a client has been served since. With
-    /// neither a readiness condition nor clients, the recovery lasts until the calm.
+    /// Returns true if a restarted program is ready and a client has been served since the restart.
+    /// Without a readiness condition or clients, the recovery lasts until the calm.
     fn has_recovered(&self, point: &CrashPoint, acknowledged_at_restart: u64) -> bool {
         if self.has_clients {
             point.states.is_ready != Some(false) && point.acknowledged > acknowledged_at_restart

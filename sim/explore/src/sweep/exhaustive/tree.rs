@@ -228,7 +228,7 @@ impl Rules {
 /// Returns the rules for all kinds of deviation, or the reason why `plan` does not allow them.
 fn all_choices(plan: &Plan, kinds: &[&str]) -> Result<Choices, String> {
     // `progress_within` postpones each client's last operation to the calm, where the search
-    // injects no deviations. Those operations would go unexplored although the bound is met.
+    // injects no deviations. The search would appear complete, yet skip those operations.
     if plan.checks.progress_within.is_some() && plan.workload.operations.is_some() {
         let reason = "cannot combine `workload.operations` with `checks.progress_within`, which \
                       keeps each client's last operation for the calm; remove one of them";

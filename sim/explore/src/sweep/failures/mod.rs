@@ -23,9 +23,9 @@ use std::sync::Mutex;
 /// The name of the subdirectory.
 pub const DIRECTORY: &str = "failures";
 const INDEX_FILE: &str = "index.json";
-/// The maximum number of stored runs per group: (unexpected failure, expected failure).
+/// The maximum number of runs to store for a group of (unexpected, expected) failures.
 const STORED_MAX: (usize, usize) = (500, 10);
-/// For Rust protocols, only this many seeds have their passes counted. Counting all is too slow.
+/// For Rust protocols, passing runs are counted only for this many seeds, to save time.
 const COUNTED_SEEDS: u64 = 10_000;
 
 /// The contents of the index file.
@@ -106,7 +106,7 @@ impl FailureIndex {
         self.groups.iter().filter(move |stored| keys.contains(&stored.key))
     }
 
-    /// Returns the stored runs that have the signature and cause of a group or of its variants.
+    /// Returns the stored runs whose signature and cause match `group` or one of its variants.
     pub fn failures(&self, group: &Finding) -> impl Iterator<Item = &StoredFailure> {
         self.parts(group).flat_map(|stored| &stored.runs)
     }
@@ -124,7 +124,7 @@ impl FailureIndex {
     }
 }
 
-/// Writes the failures of a sweep while it runs. Every method returns a message if it cannot write.
+/// Writes the failures of a sweep while it runs. Methods return write errors as strings.
 #[derive(Debug)]
 pub struct FailureStore {
     dir: PathBuf,
@@ -184,7 +184,7 @@ impl FailureStore {
         })
     }
 
-    /// Merges in the sweep directory `shard`: adds its counts, and copies its remaining repros.
+    /// Merges the sweep directory `shard` into this store: adds its counts and copies its repros.
     pub fn add_shard(&self, shard: &Path) -> Result<(), String> {
         let FailureIndex { passes, groups, .. } = FailureIndex::read(shard)?;
         for (scenario, traits) in passes {

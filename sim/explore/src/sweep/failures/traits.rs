@@ -64,7 +64,8 @@ pub struct CommonTrait {
 }
 
 impl TraitCounts {
-    /// Collects a run's traits. Ignores its history unless passing runs have one (`has_history`).
+    /// Collects a run's traits. Uses the run's history only if `has_history` is set, which means
+    /// that passing runs also record a history to compare with.
     pub(super) fn of_run(run: &FinishedRun, has_history: bool) -> TraitCounts {
         let outcome = &run.report.outcome;
         let faults = || outcome.strikes.iter().filter(|fault| fault.skipped.is_none());
@@ -145,7 +146,7 @@ impl TraitCounts {
             if is_unknown || *failing < FAILURES_MIN.max(self.runs.div_ceil(2)) {
                 continue;
             }
-            // An ordering must predict failure better than its operation or its fault alone.
+            // An (operation, fault) trait must predict failure better than either part alone.
             if let Trait::Before(operation, fault) | Trait::During(operation, fault) = key {
                 let parts = [Trait::Operation(operation.clone()), Trait::Fault(fault.clone())];
                 let mut totals = parts.iter().map(|part| (self.count(part), passes.count(part)));
@@ -185,8 +186,8 @@ fn is_go_frame(template: &str) -> bool {
         || template.starts_with("created by ")
 }
 
-/// Returns true if `part` covers at least 1.5 times as large a share of the failures in `all` as of
-/// the passes. Each pair is (failures, passes).
+/// Returns true if `part` is at least 1.5 times as frequent among failures as among passes. Both
+/// `part` and the totals in `all` are counts of (failures, passes).
 fn is_much_more_frequent(part: (u64, u64), all: (u64, u64)) -> bool {
     let share = |part: u64, all: u64| part as f64 / all as f64;
     part.0 <= all.0 && share(part.0, all.0) >= 1.5 * share(part.1, all.1)

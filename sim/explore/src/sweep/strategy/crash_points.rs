@@ -15,9 +15,9 @@ use std::sync::OnceLock;
 /// Number of steps tried per generation.
 const STEPS_PER_GENERATION: u64 = 64;
 
-/// A strategy that crashes each of the given nodes at every step, one node after another.
-/// [`search_exhaustively`](crate::sweep::search_exhaustively) also tries every outcome of a real
-/// program's disk.
+/// A strategy that crashes each of the given nodes at every step, one node after another. Unlike
+/// [`search_exhaustively`](crate::sweep::search_exhaustively), it does not try every state in which
+/// a crash can leave a real program's disk.
 pub struct CrashPoints {
     seed: u64,
     nodes: Vec<String>,
@@ -58,8 +58,9 @@ impl CrashPoints {
         &self.points
     }
 
-    /// Runs `base` and lists each node's steps, plus one step that the node never reaches. The
-    /// extra run makes the sweep report an unknown node, or an error or failure of the base run.
+    /// Runs `base` and lists each node's steps, plus one step that the node never reaches. The run
+    /// for that extra step lets the sweep report an unknown node, or a base run that fails or
+    /// returns an error.
     fn list_steps(&self, subject: &dyn Subject, base: &Plan) -> Vec<(String, u64)> {
         let mut options = RunOptions::default().without_history();
         options.choice_points = true;

@@ -10,8 +10,9 @@ use squall_engine::stream::Stream;
 use squall_engine::subject::Planner;
 use squall_engine::units::Span;
 
-/// Scale factors for the duration of a fault kind, in percent. Short faults let more fit in the
-/// budget. `u32::MAX` means the longest duration that the scenario allows, to exceed more timeouts.
+/// Scale factors for the duration of a fault kind, in percent. Shorter faults let more faults fit
+/// in the budget. `u32::MAX` selects the longest duration that the scenario allows, which triggers
+/// more timeouts.
 const DURATION_PERCENTS: [u32; 6] = [u32::MAX, 100, 100, 50, 25, 10];
 /// Membership changes are an operator's actions, and at a high rate they shrink the cluster until
 /// it cannot tolerate the other faults.
@@ -28,7 +29,7 @@ pub(super) enum Density {
     Mixed,
     /// Most or all kinds, at 4 or 8 times their rate.
     High,
-    /// All kinds, at 2 or 4 times their rate, and often with only their longest duration.
+    /// All kinds, at 2 or 4 times their rate. Faults often last for their maximum duration.
     Long,
 }
 

@@ -130,7 +130,7 @@ impl StrategyKind {
         }
     }
 
-    /// Returns true if the strategy needs `[chaos]` faults to vary, but no variant has any.
+    /// Returns true if the strategy works by varying `[chaos]` faults, but no variant has any.
     ///
     /// # Errors
     /// Returns an error if a scenario is invalid.

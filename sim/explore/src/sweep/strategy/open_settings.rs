@@ -86,9 +86,9 @@ impl Variation<'_> {
         let (original, recorded) = (self.plan.workload.clone(), self.plan.varied.len());
         // With `config.workload`, the client program may have fixed keys, such as bank accounts.
         let has_own_workload = self.plan.config.get("workload").is_some_and(|it| !it.is_null());
-        // Reduce the keys only in a closed loop: with an arrival rate, an outage leaves many
-        // unknown operations, which can exhaust the checker if they share a key. Adding keys is
-        // pointless, since it makes conflicts rarer.
+        // Reduce the number of keys only in a closed-loop workload. With an arrival rate, an outage
+        // leaves many operations with unknown results, which can exhaust the checker if they share
+        // a key. Never add keys, since that makes conflicts rarer.
         let is_closed = original.arrivals == Arrivals::Closed;
         if self.varies("workload.keys") && is_closed && !has_own_workload {
             let keys = choose(self.stream, [1, 2]);

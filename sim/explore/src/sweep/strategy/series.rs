@@ -29,7 +29,7 @@ pub(super) fn replace_by_series(
         "crash" | "disk" | "pause" | "stall" => 3,
         _ => 1,
     };
-    // A single server has no peers to fall behind, so favour crashes, which test its recovery.
+    // A single server cannot fall behind any peer, so favour crashes, which test its recovery.
     let single_server_weight = |kind: &str| if kind == "crash" { 12 } else { 1 };
     let servers = roster.nodes().filter(|node| !roster.is_client_program(*node)).count();
     let weight = if servers == 1 { single_server_weight } else { weight };
@@ -71,7 +71,7 @@ pub(super) fn replace_by_series(
     has_crashes
 }
 
-/// Returns a leader role that only the kind of `node` has, so that no spared kind is targeted.
+/// Returns a leader role that is unique to `node`'s kind, so that faults never hit a spared kind.
 fn leader_role(plan: &Plan, roster: &Roster, node: &str) -> Option<&'static str> {
     let own_kind = roster.kind_of(roster.find(node)?)?;
     LEADER_ROLES.iter().copied().find(|role| {

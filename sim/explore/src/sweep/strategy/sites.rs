@@ -38,7 +38,7 @@ pub(super) fn aim_at_sites(
                 within = within.min(start.saturating_sub(end));
             }
         }
-        // Wait for a random nth site, since an activity such as a compaction passes many in a row.
+        // Wait for the nth site, with n random: a task such as a compaction hits many in a row.
         let most = choose(stream, [2, 8, 8, 32]);
         let wait = AtSite::new(1 + stream.below(most), within);
         if within > Span::ZERO && stream.below(4) != 0 {
@@ -53,8 +53,8 @@ pub(super) fn aim_at_sites(
     }
 }
 
-/// Replaces the chaos faults by many short thread stalls, in half of the single-node plans whose
-/// `[chaos]` allows stalls at any syscall. Returns true if it replaced them.
+/// Replaces the chaos faults by many short thread stalls, and returns true if it did. Applies to
+/// half of the plans that have a single node and whose `[chaos]` allows stalls at any syscall.
 pub(super) fn replace_by_even_stalls(
     subject: &dyn Subject,
     plan: &mut Plan,
