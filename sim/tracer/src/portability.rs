@@ -28,7 +28,7 @@ pub struct HostFiles {
     pub records_use: bool,
 }
 
-/// The index of an archive, which describes the host that has packed it.
+/// The index of an archive. It describes the host on which the archive was packed.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Archive {
@@ -46,7 +46,7 @@ pub struct Archive {
     /// The name and the cache directory of each image and bind mount. The archive file stores an
     /// image tag instead of each directory.
     pub images: Vec<(String, PathBuf)>,
-    /// The cache directory of the image that has the host's files.
+    /// The cache directory that holds the archived host files, in the form of an image.
     pub host: PathBuf,
 }
 
@@ -67,7 +67,7 @@ impl Archive {
         Err(io::Error::other(format!("the archive lacks {name}")))
     }
 
-    /// Resolves the symbolic links in a path of the host that has packed the archive.
+    /// Resolves the symbolic links in `path`, using the archived host files.
     pub fn canonicalize(&self, path: &Path) -> io::Result<PathBuf> {
         Ok(Path::new("/").join(resolve_below(&root_of(&self.host), path)?))
     }

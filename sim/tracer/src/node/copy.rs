@@ -30,7 +30,7 @@ impl Node {
 
     fn check_can_copy(&self) -> Copied<()> {
         refuse_if(!crate::arch::HAS_SNAPSHOTS, "this architecture has no snapshots")?;
-        // Even if the next boot discards the changes to an image, a dump shows them until then.
+        // The next boot may discard the changes to an image, but until then a dump needs them.
         let needs_root =
             self.sandbox.is_some() || self.may_restart() || self.shared.settings.cores.is_some();
         refuse_if(self.boot.container.is_some() && needs_root, "the node runs an image")?;

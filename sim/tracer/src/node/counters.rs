@@ -26,7 +26,8 @@ impl Node {
         }
     }
 
-    /// Reads the counters of a process and its descendants, which `PR_SET_PDEATHSIG` may kill too.
+    /// Reads the counters of an exiting process. Also reads its descendants' counters, because
+    /// `PR_SET_PDEATHSIG` may kill the descendants too.
     pub(super) fn read_counters_before_exit(&self, pid: Tid) {
         for (other, _) in self.processes.iter().filter(|(_, process)| process.has_counters) {
             let parent = |child: &Tid| self.processes.get(child)?.lineage.parent;
@@ -51,8 +52,8 @@ impl Node {
         self.processes.keys().for_each(|pid| self.read_counters(*pid));
     }
 
-    /// Reads the counters of all processes at the end of a run. Only this read also searches the
-    /// libraries of uninstrumented executables, because that would be too slow at every exit.
+    /// Reads the counters of all processes at the end of a run. If an executable has no counters,
+    /// its libraries are searched too. That search would be too slow to do at every exit.
     pub(crate) fn read_final_counters(&self, coverage: &mut Coverage) {
         for (pid, process) in &self.processes {
             coverage.read(&self.threads[pid].tracee, process.threads.len(), process.has_counters);

@@ -12,7 +12,7 @@ use crate::stack::stack_of;
 use crate::syscall::table;
 use std::collections::BTreeMap;
 
-/// The thread id in a [`ScriptState`] key whose counter covers all threads of the node.
+/// A placeholder thread id in a [`ScriptState`] key. That key counts the visits of all threads.
 const ANY_THREAD: i32 = 0;
 
 /// A place at which a thread can be delayed. Syscalls are given by number.
@@ -45,7 +45,7 @@ struct Counter {
     listed: Vec<(u64, Delay)>,
 }
 
-/// The counters since the last boot, by place and thread id.
+/// The visit counters since the last boot, keyed by site description and thread id.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ScriptState(BTreeMap<(String, i32), Counter>);
 

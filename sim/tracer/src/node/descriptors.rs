@@ -73,8 +73,8 @@ pub(crate) struct Description {
     /// The epoll instances that watch this description, each with the descriptor that was passed to
     /// `epoll_ctl`.
     pub(crate) watchers: Vec<(DescriptionId, Fd)>,
-    /// The host's device and inode numbers of the Unix socket that programs hold in place of this
-    /// emulated file.
+    /// Programs hold a Unix socket in place of this emulated file. These are that socket's device
+    /// and inode numbers on the host.
     pub(crate) identity: (u64, u64),
     _peer: OwnedFd,
 }

@@ -25,7 +25,8 @@ const WORK_MAX: u64 = 20_000;
 const OVERWORK: u64 = 1_000;
 const OVERWORK_SLEEP: u64 = 5_000_000;
 /// After this many overwork sleeps in a row, the limit drops to `OVERWORK` for all of the node's
-/// threads. Otherwise a loop across threads would make four million syscalls per virtual second.
+/// threads. Otherwise threads that keep waking each other would make four million syscalls per
+/// virtual second.
 const OVERLOAD_SLEEPS: u32 = 4;
 /// With `shuffle_threads`, a thread is preempted before a syscall with probability
 /// `1 / PREEMPTION_ODDS`.
@@ -54,7 +55,7 @@ fn interruption_code(call: Call, interruption: Interruption) -> i64 {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Overload {
     sleeps: u32,
-    /// The monotonic time after which the next sleep restarts the count.
+    /// A monotonic deadline. A sleep that begins after it is not consecutive, and resets `sleeps`.
     until: u64,
 }
 
@@ -178,7 +179,7 @@ impl Node {
     pub(super) fn apply_delay(&mut self, tid: Tid, site: Site, drawn: Option<Delay>) -> Flow {
         match self.apply_delay_script(tid, site, false, drawn) {
             None => {
-                // If the script dropped a stall at a rare site, the thread is not waiting there.
+                // The script may have dropped a stall at a rare site, so clear the record of it.
                 self.thread_at_site.take_if(|waiting| *waiting == tid);
                 return Flow::Continue;
             }
@@ -268,8 +269,8 @@ impl Node {
 
     /// Decides whether a thread keeps running after its syscall has returned `result`.
     fn after_syscall(&mut self, tid: Tid, call: Call, result: i64) -> Flow {
-        // A spinning thread that has woken a futex waiter yields to it. The spinner's yield point
-        // may lie in a critical section, so otherwise the waiter might never get the lock.
+        // If a spinning thread has woken a futex waiter, end its turn now. Otherwise it might yield
+        // only while it holds the lock, and the waiter would never get that lock.
         if call.number == nr::futex && result > 0 && !self.threads[&tid].passes.is_empty() {
             self.scheduler.enqueue(tid);
             return Flow::EndTurn;

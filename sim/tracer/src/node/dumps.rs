@@ -18,12 +18,13 @@ use std::path::{Path, PathBuf};
 const CRASH_SIGNALS: [i32; 7] = [SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP];
 /// The signals that are a failure in a server, but may be routine in a script.
 const SERVER_SIGNALS: [i32; 4] = [libc::SIGPIPE, libc::SIGQUIT, libc::SIGXCPU, libc::SIGXFSZ];
-/// How many cores of failed processes a node keeps. A server's wrappers may fail after it does.
+/// How many cores of failed processes a node keeps. One is not enough: a server's wrapper may fail
+/// after the server, and would evict the server's core.
 const FAILED_MAX: usize = 3;
 
 #[derive(Default)]
 pub(super) struct FailedProcesses {
-    /// The latest job with [`Command::is_program`](crate::ipc::Command::is_program).
+    /// The latest job whose command has [`is_program`](crate::ipc::Command::is_program) set.
     pub(super) program: Option<JobId>,
     latest: VecDeque<FailedProcess>,
     count: u64,
@@ -158,7 +159,7 @@ impl Node {
             copy_tree(writer, &changes, &directory.join("root"))?;
         }
         for (target, changes) in self.volumes.mount_changes() {
-            // Use flat names. With nested ones, a symlink in an outer mount could escape the dump.
+            // Flatten the name. Otherwise a symlink in an outer mount could lead out of the dump.
             let name = target.to_string_lossy().replace('%', "%25").replace('/', "%2F");
             copy_tree(writer, &changes, &directory.join("mounts").join(name))?;
         }

@@ -6,7 +6,7 @@ use crate::random::Random;
 
 /// The interval between stalls of one syscall number, as a multiple of the longest stall.
 const INTERVAL_STALLS: u64 = 4;
-/// A rate is estimated from at most this many recent calls.
+/// A syscall's call rate is estimated from at most this many recent calls.
 const CALLS_MAX: u64 = 256;
 
 #[derive(Clone, Debug)]

@@ -20,7 +20,7 @@ pub(super) struct ActiveFault {
     id: u32,
     fault: SyscallFault,
     random: Random,
-    /// The number of syscalls that the fault has made fail or, for a stall, that have matched it.
+    /// The number of errors injected so far. A stall fault counts its matching syscalls instead.
     count: u64,
     stalled: Option<StalledThread>,
 }
@@ -65,7 +65,7 @@ pub(super) fn dispatch_with_faults(cx: &mut Context<'_>) -> Handled {
 
 impl Node {
     pub(super) fn damage_file(&mut self, damage: &Damage) -> Result<(), Error> {
-        // Lift a disk-full fault, because damage in a hole of a sparse file needs free space.
+        // End any disk-full fault first: damaging a hole in a sparse file needs free space.
         self.set_disk_full(false)?;
         let directories = self.volumes.data_directories();
         let description = self.storage.damage(damage, &directories).during("damage a file")?;

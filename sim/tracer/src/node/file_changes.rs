@@ -11,7 +11,7 @@ use crate::syscall::{Fd, log, table};
 
 /// What a syscall can change.
 enum Target {
-    /// The file behind a descriptor. The value is the index of the descriptor's argument.
+    /// The file behind a descriptor. The value says which syscall argument is the descriptor.
     Descriptor(usize),
     /// A file that the arguments name, or that only the syscall's handler can find.
     Named,

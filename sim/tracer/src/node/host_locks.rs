@@ -12,7 +12,7 @@ use std::rc::Rc;
 pub(crate) enum LockOwner {
     /// The owner of a POSIX record lock.
     Process(Tid),
-    /// The owner of an OFD lock or a `flock`: an open file description, as a duplicate descriptor.
+    /// The open file description that owns an OFD lock or a `flock`, held through a `dup`.
     Description(Rc<OwnedFd>),
 }
 

@@ -172,7 +172,7 @@ impl Node {
     /// Inspects the descriptors and counters of a process that is about to exit or to be killed.
     pub(crate) fn prepare_exit(&mut self, pid: Tid) {
         self.process_mut(pid).closing = Closing::of(self, pid, |_| true);
-        // The children may die too, through `PR_SET_PDEATHSIG`, so record which files are open.
+        // `PR_SET_PDEATHSIG` may kill the children too, so record the open files while they live.
         if self.processes.values().any(|process| process.lineage.parent == Some(pid)) {
             self.held_files = crate::syscall::HeldFile::list(self);
         }

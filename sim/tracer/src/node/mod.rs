@@ -149,7 +149,7 @@ pub(crate) struct Node {
     overload: dispatch::Overload,
     /// The value of [`Request::stops_before_changes`].
     stops_before_changes: bool,
-    /// The number of file changes that went ahead after `stops_before_changes` had paused them.
+    /// How many file changes have been paused by `stops_before_changes` and then resumed.
     announced_changes: u64,
 
     response: Response,
@@ -443,15 +443,16 @@ impl Node {
         self.boot.container.as_ref().is_some_and(|container| container.may_restart)
     }
 
-    /// Returns true if the syscall changes user or group ids in a container with one mapped id.
+    /// Returns true if the syscall changes user or group ids, and the node is a container whose
+    /// user namespace maps only one id.
     pub(crate) fn lacks_ids_for(&self, number: i64) -> bool {
         self.boot.container.is_some()
             && self.shared.host.has_single_id()
             && crate::syscall::changes_ids(number)
     }
 
-    /// Returns true if this node intercepts a syscall that normally passes through. That includes
-    /// `munmap` under stalls: a real `munmap` waits for other CPUs, so threads often lag there.
+    /// Returns true if this node intercepts a syscall that normally passes through. With stalls
+    /// enabled, `munmap` is intercepted: it waits for other CPUs, so real threads often lag there.
     fn intercepts_pass_through(&self, number: i64) -> bool {
         let Preemption { stall_ppm, has_even_stalls, .. } = self.boot.preemption;
         self.lacks_ids_for(number)

@@ -27,8 +27,8 @@ use std::os::fd::OwnedFd;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Tid(pub(crate) i32);
 
-/// Identifies an address space, which is shared by the threads of a process and by a `vfork` child
-/// and its parent.
+/// Identifies an address space. The threads of a process share one, and a `vfork` child shares its
+/// parent's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AddressSpace(pub(super) u64);
 
@@ -53,7 +53,7 @@ pub(crate) struct Thread {
     /// A syscall that a stop signal has interrupted, and its deadline, which still applies when the
     /// kernel restarts the syscall.
     pub(super) restart: Option<(Call, Option<Option<Deadline>>)>,
-    /// Whether a signal may be pending that interrupts the thread's syscall.
+    /// Whether the thread may have a pending signal that would interrupt its syscall.
     pub(crate) signalled: bool,
     pub(crate) suspension: Option<Suspension>,
     pub(crate) affinity: CpuSet,
@@ -67,7 +67,7 @@ pub(crate) struct Thread {
     pub(super) passes: Passes,
     /// How many times the thread has passed a site in a polling loop since it last blocked.
     pub(super) site_polls: u64,
-    /// When the thread's first injected stall since it last blocked began, on the run's clock.
+    /// When the tracer first stalled the thread, on the run's clock. Reset when the thread blocks.
     pub(super) stalled_since: Option<u64>,
     pub(super) draws: DrawCounts,
     /// The address of the preemption point at which the thread is delayed.

@@ -17,7 +17,7 @@ use crate::stack::KnownStacks;
 use crate::syscall::table::nr;
 use crate::syscall::{Fd, table};
 
-/// A line's template is built from at most this many of its first bytes and words.
+/// The template of an output line is built from the line's start, up to these limits.
 const TEMPLATE_BYTES: u64 = 200;
 const TEMPLATE_WORDS: usize = 12;
 const TEMPLATES_MAX: usize = 1024;
@@ -45,7 +45,7 @@ const RUNTIME_SYSCALLS: [i64; 19] = [
     nr::getrusage,
 ];
 
-/// The sites of one process, each with the monotonic time of its last pass.
+/// The sites that one process has reached, each with the monotonic time of the latest visit.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sites {
     syscalls: Vec<SyscallSites>,

@@ -19,7 +19,7 @@ pub(super) struct Turn {
     /// Whether signals may have become pending during the turn, so that their target threads must
     /// be woken.
     has_seen_signals: bool,
-    /// A stop that ended a single step. It is handled instead of resuming the thread.
+    /// A stop that occurred during single-stepping. It is handled before the thread resumes.
     pub(super) unhandled_stop: Option<Stop>,
 }
 

@@ -23,7 +23,7 @@ const FILE_NAME: &str = "sdk.jsonl";
 /// The library of the Antithesis platform. The SDKs look for it just before they read their
 /// environment.
 pub(crate) const PLATFORM_LIBRARY: &[u8] = b"/usr/lib/libvoidstar.so";
-/// The number of bytes at the start of a line that decide whether it is a record.
+/// This many bytes at the start of a line suffice to tell whether the line is an SDK record.
 pub(crate) const HEAD_SIZE: usize = 32;
 /// An unfinished record with a length in this range is buffered until its thread completes it.
 const HELD_SIZES: std::ops::Range<usize> = 4096..1 << 26;
@@ -62,7 +62,7 @@ pub(crate) struct SdkFiles {
     failed: BTreeSet<PathBuf>,
     /// The files, pipes and devices that programs have opened at one of the `declared` paths.
     named: BTreeSet<FileKey>,
-    /// The descriptors with which files in `named` were opened for writing only.
+    /// The write-only descriptors that programs have opened for the files in `named`.
     writers: BTreeSet<(FileKey, Fd)>,
     /// For each destination in which records were detected, the first bytes of its current line.
     detected: BTreeMap<Destination, Vec<u8>>,
@@ -143,8 +143,7 @@ impl SdkFiles {
         self.has_lost_records || !self.silent.is_empty()
     }
 
-    /// Records the output paths that a command's environment sets for the Antithesis SDKs, in place
-    /// of the default path.
+    /// Records the custom SDK output paths, if any, in a command's environment.
     pub(super) fn add_command(&mut self, command: &Command) {
         for (name, value) in &command.environment {
             self.paths.extend(selected_path(name, value.as_bytes()));
@@ -199,7 +198,7 @@ impl SdkFiles {
         }
     }
 
-    /// Returns true if `fd` is above 2 and was ever opened for writing to an SDK's output file.
+    /// Returns true if `fd` is above 2 and was ever a write-only descriptor of an SDK's file.
     pub(crate) fn may_write_to(&self, fd: Fd) -> bool {
         fd.0 > 2 && self.writers.iter().any(|(_, other)| *other == fd)
     }
@@ -255,7 +254,7 @@ impl Node {
         self.processes[&pid].job
     }
 
-    /// If a newly executed program contains the Go SDK, records that SDK as started but silent.
+    /// If a newly executed program contains the Go SDK, adds a `SilentSdk` entry for the program.
     pub(super) fn expect_go_sdk(&mut self, pid: Tid) {
         if has_go_sdk(&self.threads[&pid].tracee) {
             let sdk = SilentSdk { since: self.clock.monotonic, is_lazy: true };
@@ -263,8 +262,8 @@ impl Node {
         }
     }
 
-    /// Before a kill or a termination, forgets the silent SDKs that may still be starting, so their
-    /// records do not count as lost. A stall or a pause can delay a start indefinitely.
+    /// Forgets the SDKs that may still be starting, so that a kill or a termination does not count
+    /// their records as lost. A stall or a pause can delay an SDK's start indefinitely.
     pub(super) fn excuse_starting_sdks(&mut self) {
         let (now, processes, threads) = (self.clock.monotonic, &self.processes, &self.threads);
         let is_held_up = |tid| !threads[tid].progress.has_blocked;
@@ -274,8 +273,8 @@ impl Node {
         });
     }
 
-    /// Reports bytes that a thread has written to an SDK's file. The Java SDK writes a long record
-    /// in pieces, between which other threads can write, so such pieces are joined first.
+    /// Reports bytes that a thread has written to an SDK's file. The Java SDK splits a long record
+    /// into several writes. They are joined first, because other threads can write in between.
     pub(crate) fn add_sdk_output(&mut self, tid: Tid, stream: Stream, bytes: &[u8]) {
         let (files, process) = (&mut self.sdk_files, &self.processes[&self.threads[&tid].pid]);
         if stream != Stream::StraySdk && files.silent.remove(&process.address_space).is_some() {

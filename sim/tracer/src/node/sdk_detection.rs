@@ -76,9 +76,9 @@ impl ProcessImage<'_> {
     }
 }
 
-/// Returns true if a newly executed program has the Go SDK. Syscalls may not reveal it: without
-/// cgo, it makes none unless it has an output file. The build info alone is not proof either,
-/// because a build tag can omit the SDK's code while its module stays listed.
+/// Returns true if a newly executed program has the Go SDK. Without cgo or an output file, that SDK
+/// makes no syscall that would reveal it. The build info alone is not proof, because a build tag
+/// can omit the SDK's code while its module stays listed.
 pub(super) fn has_go_sdk(tracee: &Tracee) -> bool {
     let [_, (variable, _)] = SDK_VARIABLES;
     read_go_build_info(tracee).is_some_and(|info| find(&info, GO_MODULE).is_some())

@@ -84,7 +84,7 @@ impl Node {
         let variables: Vec<_> =
             missing.iter().map(|(name, value)| format!("{name}={value}\0")).collect();
         match stack.write_with(tracee, &variables) {
-            // The page below a very long argument list is not mapped yet. Nothing was written.
+            // Nothing was written: a very long argument list leaves no mapped stack below it.
             Err(Failure::Errno(_)) => self.sdk_files.has_lost_records = true,
             result => result?,
         }

@@ -1,5 +1,5 @@
-//! Tracks which processes of a job are its main processes and which own its ports, so that the
-//! simulator can tell the exit of a server from that of a worker or a helper.
+//! Tracks each job's main processes, and the processes that own its ports. The simulator needs this
+//! to distinguish a server's exit from the exit of a worker or a helper.
 
 use super::Node;
 use super::jobs::exit_status;
@@ -35,7 +35,7 @@ pub(super) struct Lineage {
     pub(super) parent: Option<Tid>,
     /// See [`ProcessExit::is_main`].
     pub(super) is_main: bool,
-    /// The sockets that the process has bound or has taken over from its exited parent, with ports.
+    /// The process's bound sockets and their ports, including any inherited at its parent's exit.
     pub(super) sockets: Vec<(SocketId, u16)>,
 }
 
@@ -151,7 +151,7 @@ impl Node {
                 lineage.exited_parent = (status == 0).then_some(pid);
                 has_own_child |= lineage.parent_executions == exited.executions;
             }
-            // The first process may be a script that started daemons, so all orphans are its heirs.
+            // The first process may be a launcher of daemons, so all orphans inherit `is_main`.
             let is_heir = is_child && exited.is_main || is_first && lineage.parent.is_none();
             lineage.is_main |= is_heir && status == 0;
             remaining_ports.extend(lineage.sockets.iter().filter(|it| is_open(it)).map(|it| it.1));

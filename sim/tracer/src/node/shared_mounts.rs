@@ -11,7 +11,8 @@ use crate::net::SECOND;
 const POLL_INTERVAL: u64 = SECOND / 100;
 
 impl Node {
-    /// Makes the node poll if `device`, where it uses a Unix socket, FIFO or inotify, is shared.
+    /// Call when the node uses a Unix socket, a FIFO or inotify on `device`. If other nodes share
+    /// that device, the node starts polling.
     pub(crate) fn poll_if_shared(&mut self, device: u64) {
         self.polls_shared_mounts |= self.storage.shared_devices().contains(&device);
     }
@@ -24,7 +25,8 @@ impl Node {
             .then(|| POLL_INTERVAL - self.clock.monotonic % POLL_INTERVAL)
     }
 
-    /// If the node polls, wakes the threads whose wait another node can end without a kernel event.
+    /// If the node polls, wakes the threads that wait for a lock, a FIFO or any activity. Another
+    /// node can satisfy these waits without causing a kernel event.
     pub(super) fn poll_shared_mounts(&mut self) {
         if self.next_shared_poll().is_some() {
             for key in [WaitKey::Locks, WaitKey::Fifo, WaitKey::Activity] {

@@ -73,8 +73,8 @@ impl Node {
         Ok(is_handled)
     }
 
-    /// Handles a stop that does not end a spin: a trap or an emulated instruction. Returns false
-    /// for any other stop.
+    /// Handles a trap or an instruction that needs emulation, after which the thread can keep
+    /// spinning. Returns false for any other stop.
     fn handle_transparent_stop(&self, tid: Tid, stop: Stop) -> Result<bool, Failure> {
         match stop {
             Stop::Signal(libc::SIGSEGV) => self.emulate_instruction(tid),
@@ -112,7 +112,8 @@ impl Node {
         Ok(lines)
     }
 
-    /// Single-steps a thread and returns its instructions, or none if another kind of stop occurs.
+    /// Single-steps a thread, and returns the executed instructions. Returns an empty list if a
+    /// stop such as a syscall interrupts the stepping.
     fn sample_instructions(&mut self, tid: Tid, turn: &mut Turn) -> Result<Vec<Step>, Failure> {
         let (mut steps, mut ticks) = (Vec::new(), 0);
         while steps.len() < STEPS_MAX && ticks < TICKS_MAX {

@@ -14,12 +14,13 @@ use crate::stack::stack_of;
 /// A thread sleeps once per this many passes through polling sites. The number is prime, so the
 /// sleeps rotate through a loop's sites and do not always occur while the loop holds its lock.
 const PASSES_PER_SLEEP: u64 = 61;
-/// Sleeps lengthen until each pass costs this many steps, which is about its real cost on the host.
+/// A polling thread's sleeps grow until one loop pass is charged as this many steps. That is about
+/// what a pass really costs on the host.
 const STEPS_PER_PASS_MAX: u64 = 16;
 const STEP_TIME_MIN: u64 = 1_000;
 /// The longest that a node may run without blocking, in nanoseconds, before the run is ended.
 const BUSY_MAX: u64 = 15_000_000_000;
-/// A busy period ends after this many step times without a forced sleep.
+/// A busy period ends `IDLE_STEPS * step_time` after its last forced sleep.
 const IDLE_STEPS: u64 = 10_000;
 /// The minimum interval between Go's garbage collections, in nanoseconds. A collection follows at
 /// least 4 MB of allocations, which take about this long on a real machine.
@@ -94,7 +95,7 @@ impl Node {
         Flow::EndTurn
     }
 
-    /// Records that a thread is put to sleep for `nanos` because it does not block.
+    /// Records that the tracer forces a busy thread to sleep for `nanos`.
     pub(super) fn record_busy(&mut self, tid: Tid, nanos: u64) {
         let now = self.clock.monotonic;
         if !(self.steps.busy_since..=self.steps.busy_until).contains(&now) {

@@ -18,15 +18,17 @@ use crate::stack::{Mapping, ProcessCode, SyncSite};
 use std::ops::Range;
 
 const STREAM: u64 = u64::from_be_bytes(*b"syncsite");
-/// Pairs of the percentage of sites that stall and a divisor for the longest stall. A boot with
-/// overlapping stalls draws one pair. More sites get shorter stalls, because many long stalls would
-/// add up and trigger the program's timeouts.
+/// The possible stall intensities, as (percentage of sites that stall, divisor of the longest
+/// stall). A boot in which stalls may overlap draws one. The more sites stall, the shorter the
+/// stalls are, because many long stalls would add up and trigger the program's timeouts.
 const INTENSITIES: [(u64, u64); 3] = [(10, 1), (30, 2), (100, 4)];
-/// The possible sizes of a site's *window*: the number of passes per round at which it can stall.
+/// The possible sizes of a site's *window*. In each round, only the first `window` passes through
+/// the site can stall.
 const WINDOWS: [u64; 5] = [1, 2, 4, 8, 16];
 const EXCLUSIVE_INTENSITY: (u64, u64) = (100, 8);
 const EXCLUSIVE_WINDOW: u64 = 32;
-/// In exclusive mode, a pass stalls with odds of one in this number, unless a stall is in progress.
+/// In exclusive mode, each pass stalls with probability `1 / PASSES_PER_EXCLUSIVE_STALL`, unless a
+/// stall is in progress.
 const PASSES_PER_EXCLUSIVE_STALL: u64 = 6;
 /// The length of a round, as a multiple of the longest stall.
 const ROUND_STALLS: u64 = 100;
@@ -39,7 +41,7 @@ struct ArmedSite {
     original: CodeUnit,
     /// The number of passes per round that can stall, or 0 if the site is armed only for polling.
     window: u64,
-    /// The number of passes that remain of `window` in this round.
+    /// How many more passes can stall in this round. Counts down from `window`.
     left: u64,
     /// The total number of passes that could have stalled, over all rounds.
     passes: u64,
@@ -50,7 +52,7 @@ struct ArmedSite {
 pub(super) struct ArmedSites {
     /// Sorted by address.
     all: Vec<ArmedSite>,
-    /// The monotonic time at which the next round begins, once a site has used up its window.
+    /// The monotonic time of the next round's start. `None` until a site uses up its window.
     next_round: Option<u64>,
     /// The monotonic time at which the latest exclusive stall ends.
     stalled_until: u64,
@@ -179,8 +181,9 @@ impl Node {
         Ok(flow)
     }
 
-    /// Counts a pass, and draws its stall. In overlapping mode, a window averages one or two
-    /// stalls. The draw does not depend on the thread, because goroutines move between threads.
+    /// Counts a pass through a site, and decides at random whether it stalls. If stalls may
+    /// overlap, one or two passes per window stall on average. The decision ignores the thread id,
+    /// because goroutines move between threads.
     fn stall_in_window(&mut self, tid: Tid, index: usize) -> Flow {
         let round = self.boot.preemption.sync_stall.saturating_mul(ROUND_STALLS);
         let (now, seed, is_alone) = (self.clock.monotonic, self.boot.seed, self.threads.len() == 1);

@@ -22,7 +22,7 @@ const LINE_SIZE_MAX: usize = 4096;
 pub(super) struct Tracebacks {
     /// Whether the thread has ever asked if standard error is a terminal, as Python does at start.
     has_queried_terminal: bool,
-    /// Whether the thread has repeated its terminal check since its last write.
+    /// Whether the thread has checked again for a terminal since it last wrote to standard error.
     has_fresh_query: bool,
     current: Option<Traceback>,
 }
@@ -74,8 +74,8 @@ impl Tracebacks {
     }
 }
 
-/// Returns whether the interpreter printed a traceback, rather than the program's own code. Returns
-/// `None` if environment variables make the two indistinguishable.
+/// Returns true if the interpreter printed the traceback, and false if the program's own code did.
+/// Returns `None` if environment variables make the two indistinguishable.
 fn is_from_interpreter(ending: &Ending, host_pid: i32) -> Option<bool> {
     if ending.is_in_pieces {
         return Some(true);

@@ -1,4 +1,4 @@
-//! Records which host, image and mount files a node uses, so that they can be archived.
+//! Records the files that a node uses from the host, its image and its mounts, for archiving.
 
 use super::{Node, Shared, Tid};
 use crate::arch::Call;
@@ -74,7 +74,7 @@ impl Node {
         for path in container.tmpfs.iter().chain(&container.read_only).chain(&container.writable) {
             self.record_path(&working_dir.join(path), Extent::Name);
         }
-        // A named volume is filled from an image with files at the target, so record the listing.
+        // Record each target's listing, which decides which image initialises a named volume.
         for mount in &container.mounts {
             self.record_listing(mount.target.as_ref());
         }

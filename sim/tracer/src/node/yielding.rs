@@ -16,12 +16,13 @@ use crate::arch::{Registers, can_have_breakpoint, is_atomic};
 use crate::ipc::Warning;
 use crate::ptrace::{Failure, Tracee};
 
-/// The number of earlier passes with which a pass is compared.
+/// To detect spinning, a thread's registers are compared with those of this many earlier passes.
 const RECENT_PASSES: usize = 4;
-/// Once per this many polls, the thread *overruns* the point by up to `OVERRUN_MAX` instructions.
+/// Once per this many polls, the thread *overruns* the yield point: it executes up to `OVERRUN_MAX`
+/// more instructions before it yields.
 const OVERRUN_PERIOD: u64 = 8;
 const OVERRUN_MAX: u64 = 256;
-/// The step between consecutive overrun lengths. It is odd, so that every length occurs.
+/// The overrun length grows by this stride, modulo `OVERRUN_MAX`. An odd stride hits every length.
 const OVERRUN_STRIDE: u64 = 37;
 /// At the poll with this number, the tracer single-steps one iteration to find the loop's atomic
 /// instructions. From then on, one in `OVERRUN_PERIOD` polls stops before such an instruction.
@@ -31,11 +32,11 @@ const SEARCH_STEPS: u64 = 50_000;
 /// Where a thread that polls lets the other threads run.
 #[derive(Clone, Copy)]
 enum Target {
-    /// After this many instructions.
+    /// The thread yields after this many more instructions.
     Overrun(u64),
-    /// At the end of this iteration of the loop.
+    /// The thread single-steps one loop iteration to find the atomic instructions, then yields.
     Search,
-    /// Before the atomic instruction at this address.
+    /// The thread yields just before the atomic instruction at this address.
     Atomic(u64),
 }
 

@@ -28,7 +28,7 @@ pub(crate) const KERNEL_RELEASE: &str = "6.1.0";
 pub(crate) const KERNEL_VERSION: &str = "#1 SMP";
 /// Nanoseconds per clock tick (`USER_HZ` is 100).
 const TICK: u64 = 10_000_000;
-/// The name of a memfd that stands in for a file of `/proc` is this prefix plus the relative path.
+/// A memfd that stands in for `/proc/PATH` is named with this prefix, followed by `PATH`.
 const MEMFD_PREFIX: &str = "squall:/proc/";
 
 /// The source of the contents that a program gets when it opens a file in `/proc`.

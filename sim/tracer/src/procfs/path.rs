@@ -6,7 +6,8 @@ use std::os::unix::ffi::OsStringExt;
 /// The entries of `/proc/PID` that are, or contain, magic links to files outside `/proc`.
 const MAGIC_LINKS: [&str; 4] = ["cwd", "fd", "map_files", "root"];
 
-/// If a path that a thread opens is below `/proc`, returns it normalised and relative to `/proc`.
+/// Normalises a path that a thread opens, and makes it relative to `/proc`. Returns `None` if the
+/// path is outside `/proc`.
 pub(super) fn relative_to_proc(host_tid: i32, dirfd: i32, path: &[u8]) -> Option<String> {
     if path == b"/etc/mtab" {
         return Some("mounts".into());

@@ -90,8 +90,8 @@ pub(crate) fn take_tick() -> bool {
     TICKED.load(Relaxed) && TICKED.swap(false, Relaxed)
 }
 
-/// Returns true once after [`poll`] has begun a diagnosis. The caller must print the rest of it,
-/// and then a NUL byte.
+/// Returns true if [`poll`] has begun a hang diagnosis, and clears that flag. The caller must then
+/// print the rest of the diagnosis, followed by a NUL byte.
 pub(crate) fn take_open_diagnosis() -> bool {
     IS_DIAGNOSING.load(Relaxed) && IS_DIAGNOSING.swap(false, Relaxed)
 }

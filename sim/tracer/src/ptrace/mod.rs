@@ -238,8 +238,8 @@ impl Tracee {
     /// mask, or is null.
     pub(crate) fn interrupt(&mut self, code: i64, mask: Address) -> Result<(), Failure> {
         if RESTARTS_WITH_SAVED_ARGUMENT && code != i64::from(libc::EINTR) {
-            // As in the branches below, but with syscalls that ignore their first argument. They
-            // can thus carry the program's first argument, which the kernel saves for the restart.
+            // The kernel saves the first argument for the restart, so pass the program's own. Do as
+            // the branches below do, but with syscalls that ignore that argument.
             let number = if mask.is_null() { libc::SYS_getpid } else { libc::SYS_ppoll };
             let first = self.registers.call().arguments[0];
             self.execute_raw(Call::new(number, &[first, 0, 0, mask.raw(), 8]))?;

@@ -61,8 +61,8 @@ impl Tracee {
         Ok(stop)
     }
 
-    /// Executes one instruction, or a whole LL/SC sequence. Returns the stop that the thread came
-    /// to instead, if any, such as a trapped syscall or a fault.
+    /// Executes one instruction, or a whole LL/SC sequence. If another stop occurs first, such as a
+    /// trapped syscall or a fault, returns that stop.
     #[expect(unsafe_code, reason = "the request takes no pointer into the tracer")]
     pub(crate) fn step(&mut self) -> Result<Option<Stop>, Failure> {
         if let Some(exits) = exclusive_sequence_exits(self) {

@@ -60,8 +60,8 @@ pub(crate) struct Host {
     pub(super) id_mapping: IdMapping,
     pub(crate) archive: Option<Archive>,
     pub(super) project_mounts: Vec<(PathBuf, PathBuf)>,
-    /// The device numbers of the host's root and the project. Their files keep their timestamps,
-    /// even if the device is a tmpfs.
+    /// The device numbers of the host's root directory and of the project's directories. Files on
+    /// these devices keep their timestamps, even if the device is a tmpfs.
     pub(crate) source_devices: Vec<u64>,
     pub(super) var: Skeleton,
     pub(super) run: Skeleton,
@@ -159,7 +159,7 @@ impl Host {
             self.source_devices.push(metadata.dev());
             let target = self.root().join(place.file_name().unwrap_or_default());
             create_directory(&target)?;
-            // Mirror a private directory, as from `mktemp -d`. A node's `user` could not enter it.
+            // A node's `user` cannot enter a private directory, as from `mktemp -d`, so mirror it.
             if metadata.mode() & 0o005 == 0o005 {
                 mounts::bind(&source, &target)?;
             } else {

@@ -41,7 +41,7 @@ pub(super) struct Init<'a> {
     pub(super) volumes: &'a Volumes,
     pub(super) boot: &'a Boot,
     pub(super) cpus: CpuSet,
-    /// Whether the node is a snapshot's copy, whose processes must get their original pids.
+    /// Whether the node is a copy made for a snapshot. If so, its processes keep their pids.
     pub(super) is_copy: bool,
     pub(super) launcher: Launcher<'a>,
 }
@@ -159,7 +159,7 @@ impl Init<'_> {
         Ok(root)
     }
 
-    /// Mounts the node's clock, the files of its identity, and the host files that it imports.
+    /// Mounts the node's clock file, identity files such as `/etc/machine-id`, and imported files.
     fn mount_own_files(&self, root: &Path) -> Result<(), Error> {
         let volumes = self.volumes;
         mounts::bind(&volumes.directory.join("clock"), &root.join(&CLOCK_PATH[1..]))?;

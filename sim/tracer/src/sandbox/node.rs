@@ -151,7 +151,7 @@ impl Sandbox {
         Ok(child)
     }
 
-    /// Sends a request to init, and runs it until a stop whose wait status `is_done` accepts.
+    /// Sends a request to init. Resumes init after each stop, until `is_done(wait_status)` is true.
     fn run_init(&self, request: i32, is_done: &dyn Fn(i32) -> bool) -> io::Result<()> {
         (&self.control).write_all(&request.to_ne_bytes())?;
         loop {
@@ -183,7 +183,8 @@ impl Sandbox {
         self.ask_init(id).map(drop)
     }
 
-    /// Adds to `keys` the mapping from this sandbox's per-boot files and mounts to those of `copy`.
+    /// Records in `keys` which file or mount of `copy` corresponds to each one that was created for
+    /// this sandbox's boot.
     pub(crate) fn match_mounts(&self, copy: &Sandbox, host: &Host, boot: &Boot, keys: &mut Keys) {
         let key = |it: &Sandbox, path: &str| Some(OpenFile::at(&it.root, path).ok()?.key());
         let pair = |path: &str| key(self, path).zip(key(copy, path));

@@ -28,10 +28,10 @@ pub(super) struct Attached {
 pub(super) struct Overlay {
     pub(super) root: Layers,
     pub(super) attached: Vec<Attached>,
-    /// The volumes on the node's disk, sorted. Omits nested volumes that their parent volume fills.
+    /// The volumes on the node's disk, sorted. Omits those stored inside another volume.
     pub(super) volumes: Vec<PathBuf>,
     tmpfs: Vec<PathBuf>,
-    /// The paths whose contents this boot has replaced, even in a restarted container.
+    /// The paths that every boot resets, even a container restart: tmpfs mounts and `/etc` files.
     pub(super) reset: Vec<PathBuf>,
     read_only: Vec<PathBuf>,
     /// The paths that init mounts, with each directory before its entries.
@@ -270,7 +270,8 @@ impl Overlay {
         }
     }
 
-    /// Fills a new volume from the image or its mount, and adds each new path to `created`.
+    /// Copies a new volume's initial files to the disk, from the mount at `volume` if there is one,
+    /// and otherwise from the image. Adds each new path to `created`.
     pub(super) fn fill(
         &self,
         disk: &Tree,
@@ -314,8 +315,8 @@ impl Overlay {
     }
 }
 
-/// Returns the host's path of a mount's source or target. A node may have put a symbolic link on
-/// its disk, which must not lead the mount out of `base`.
+/// Returns the host's path of a mount's source or target. Fails if `path` contains a symbolic link,
+/// because a node could have created one that leads out of `base`.
 fn locate_mount(base: &Path, path: &Path) -> Result<PathBuf, Error> {
     if resolve_below(base, path).is_ok_and(|found| found == path) && base.join(path).exists() {
         return Ok(base.join(path));

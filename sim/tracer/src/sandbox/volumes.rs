@@ -212,7 +212,7 @@ impl Volumes {
         self.memory.tree.path()
     }
 
-    /// Returns the file that is mounted at `path` in the node, to give the node its own identity.
+    /// Returns the backing file of an identity file, such as `etc/machine-id`.
     pub(super) fn identity_file(&self, path: &str) -> PathBuf {
         self.directory.join(path.replace('/', "-"))
     }
@@ -288,8 +288,8 @@ impl Volumes {
         })
     }
 
-    /// Returns the host, image or mount file that backs `path`, which is relative to the node's
-    /// root. Never returns a host file that the node cannot see.
+    /// Returns the source of `path`: a file of the host, the image or a mount. `path` is relative
+    /// to the node's root. Never returns a host file that the node cannot see.
     pub(crate) fn find_source(
         &self,
         host: &Host,
@@ -381,7 +381,7 @@ impl Volumes {
         Ok(BootChanges { files, imports })
     }
 
-    /// Prepares the file systems of a container, and fills the volumes that the disk lacks.
+    /// Prepares a container's file systems. Creates and fills any volume not yet on the disk.
     fn install_image(
         &mut self,
         host: &Host,
@@ -520,7 +520,7 @@ fn create_disk_layout(disk: &Tree, host: &Host, boot: &Boot, owner: Owner) -> io
     disk.create_directory(Path::new("srv"), 0o755, owner)?;
     disk.create_directory(Path::new("tmp"), 0o1777, Owner::default())?;
     disk.create_directory(Path::new("var"), 0o755, Owner::default())?;
-    // Only servers need the `/var` skeleton. For a test, creating it takes longer than the run.
+    // Only servers need the `/var` skeleton. Creating it takes longer than a test's whole run.
     if boot.working_dir.is_none() {
         host.var.create_in(disk)?;
     }

@@ -15,7 +15,7 @@ const CONTROL_SIZE: u64 = 24;
 pub(super) fn copy(process: &Process, to: &Remote, files: &mut Files) -> Copied<()> {
     let (fds, creator) = (process.descriptors(), Creator::new(to)?);
     to.call(libc::SYS_close_range, &[0, u32::MAX.into()])?;
-    // Pass the descriptors over a socket, numbered above them all so that it collides with none.
+    // The descriptors are passed over a socket. Give it a higher number than any of them.
     let channel = fds.last().map_or(0, |fd| fd.0 as u64) + 2;
     to.call(
         libc::SYS_socketpair,

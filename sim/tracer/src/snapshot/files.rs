@@ -70,7 +70,8 @@ pub(crate) struct Files {
     handles: Vec<FileKey>,
     /// The real sockets whose peer is open, sorted. The ends of a pair have consecutive inodes.
     paired: Vec<FileKey>,
-    /// The unclaimed end of each new socket pair, keyed by the original of the pair's other end.
+    /// The unclaimed end of each new socket pair. The key is the original socket whose copy is the
+    /// pair's other end.
     peers: Vec<(FileKey, OwnedFd)>,
 }
 
