@@ -37,11 +37,11 @@ pub(crate) enum Part<'a> {
 enum State {
     #[default]
     Head,
-    /// The number of bytes that remain of a body with a `Content-Length`.
+    /// The number of bytes left in a body that has a `Content-Length`.
     Sized(u64),
     UntilClose,
     ChunkSize,
-    /// The number of bytes that remain of a chunk, before its line ending.
+    /// The number of bytes left in a chunk, excluding its line ending.
     Chunk(u64),
     Trailers,
 }

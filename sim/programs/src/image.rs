@@ -46,8 +46,8 @@ pub(crate) fn resolve(source: &str, scenario_dir: &Path) -> String {
     source.to_string()
 }
 
-/// Returns the image that a value from [`resolve`] names. A process loads each image once, so all
-/// runs of a sweep have the same one.
+/// Loads the image `source`, which is a result of [`resolve`]. Each image is loaded once per
+/// process, so all runs of a sweep see the same contents.
 pub(crate) fn load(source: &str) -> Result<Arc<Image>, PlanError> {
     static LOADED: Mutex<Vec<(String, Arc<Image>)>> = Mutex::new(Vec::new());
     let (name, source, archive) = (source, &*project::real_word(source), project::archive());
@@ -123,7 +123,8 @@ pub(crate) fn complete(mut program: Program) -> Program {
     program
 }
 
-/// Returns true if `word` is in one of the image's commands. Its braces are then not placeholders.
+/// Returns true if `word` occurs in the image's entrypoint, command or health check. Braces in such
+/// a word are literal, not placeholders.
 pub(crate) fn has_word(image: &Image, word: &String) -> bool {
     let config = &image.config;
     config.entrypoint.contains(word)
@@ -146,7 +147,7 @@ pub(crate) fn prepare_boot(program: &Program, boot: &mut Boot) {
     container.working_dir = format!("/{}", working_dir.map_or("", |it| it.trim_start_matches('/')));
     container.volumes = [&image.config.volumes[..], &program.volumes].concat();
     let directories = program.copy.iter().filter(|(_, source)| host_path(source).is_dir());
-    // A copy to `.` is merged into the working directory, and does not hide its files.
+    // A directory copied to `.` hides no files: it is merged into the working directory.
     let is_hiding = |name: &String| Path::new(name).file_name().is_some();
     container.hidden = directories.map(|(name, _)| name.clone()).filter(is_hiding).collect();
     container.tmpfs.clone_from(&program.tmpfs);

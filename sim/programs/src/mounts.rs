@@ -1,4 +1,4 @@
-//! Decides the initial contents of the programs' `mounts`, and which mounts nodes share.
+//! Decides the initial contents of the programs' `mounts`, and which are shared between nodes.
 
 use crate::config::{Config, Program, kind_of};
 use crate::needs::cache_root;

@@ -14,8 +14,8 @@ use std::path::{Component, Path, PathBuf};
 use std::rc::Rc;
 
 pub(crate) const PLACE: &str = "/squall-project";
-/// The `[config]` key that names an archive, or a project directory other than the working
-/// directory, to take files from.
+/// The `[config]` key that says where files come from, if not from the working directory. It names
+/// an archive or a project directory.
 pub(crate) const SOURCE_KEY: &str = "files_from";
 
 thread_local! {
@@ -63,7 +63,8 @@ pub(crate) fn directory() -> PathBuf {
 
 /// Returns the project directory and its ancestors, as pairs of (path in plans, real path).
 fn places() -> Vec<(PathBuf, PathBuf)> {
-    // Repeat `-up` rather than use a number, because failure causes omit words that contain digits.
+    // Name ancestors `-up`, `-up-up` and so on, not by number: the cause of a failure omits words
+    // that contain digits.
     let name = |level| format!("{PLACE}{}", "-up".repeat(level));
     directory().ancestors().enumerate().map(|(up, path)| (name(up).into(), path.into())).collect()
 }
@@ -99,7 +100,8 @@ pub(crate) fn plan_path(path: &Path) -> String {
     let mut real = PathBuf::new();
     for component in real_path(path).components() {
         real.push(component);
-        // Resolve `..`, and symlinks through `..`, which could leave the directory that nodes see.
+        // Resolve `..`, and any symlink whose target leaves the project through `..`. Otherwise the
+        // path could lead outside the directory that nodes see.
         let leads_up = |target: PathBuf| target.starts_with("..") && is_outside(&real);
         if component == Component::ParentDir || real.read_link().is_ok_and(leads_up) {
             real = canonicalize(&real).unwrap_or(real);

@@ -19,8 +19,8 @@ const MAX_FRAME_CHARS: usize = 200;
 /// The first race report in each output stream of a run.
 #[derive(Default)]
 pub(crate) struct RaceReports {
-    /// The last bytes of each stream in which no report has been found. They are kept to detect a
-    /// header that is split across writes.
+    /// The last bytes of each stream that has no report yet. They are kept to detect a header that
+    /// is split across writes.
     tails: VecMap<(JobId, Stream), Vec<u8>>,
     reports: VecMap<(JobId, Stream), Report>,
 }
@@ -76,7 +76,7 @@ impl Report {
         self.text.len() > MAX_REPORT || self.text.contains(FOOTER)
     }
 
-    /// Returns the lines of the report that the node's log lacks.
+    /// Returns the report's lines if they were redirected, and so are missing from the node's log.
     pub(crate) fn unlogged_lines(&self) -> impl Iterator<Item = &str> {
         let text = if self.is_redirected { &self.text } else { "" };
         text.split(FOOTER).next().unwrap_or_default().lines()

@@ -1,4 +1,4 @@
-//! Counts the log lines that are equal apart from their numbers, and collects their templates.
+//! Counts repeated log lines, ignoring the numbers in them, and collects the lines' templates.
 
 use super::Moment;
 use crate::preview;
@@ -45,7 +45,7 @@ impl Repeats {
             return;
         }
         if self.0.len() == MAX_TRACKED {
-            // Lines with unique words, such as random ids, must not displace those that repeat.
+            // Make room by evicting the lines seen only once, such as those with random ids.
             self.0.retain(|_, line| line.count > 1);
             if self.0.len() > MAX_TRACKED / 2 {
                 self.0.clear();

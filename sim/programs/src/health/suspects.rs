@@ -19,7 +19,7 @@ pub(crate) enum Topic {
     FlawlessRoute(String),
     /// An ordinary test passes every time.
     Test(String),
-    /// A program that may be a job keeps running.
+    /// A program keeps running. An exit with 0 is suspect, but may only mean that a job is done.
     Service(NodeId),
 }
 
@@ -30,7 +30,7 @@ pub(crate) struct Suspect {
     pub(super) summary: String,
 }
 
-/// What has failed and what has worked in a run that has passed all other checks.
+/// Which `Topic`s failed and which passed, in a run without any other violation.
 #[derive(Default)]
 pub(crate) struct Findings {
     pub(crate) suspects: Vec<Suspect>,
@@ -39,7 +39,7 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    /// Collects a run's findings. Also names a route or test that has no verdict, if there is one.
+    /// Returns a run's findings, and the name of a route or test without a verdict, if any.
     pub(super) fn collect(
         run: &Run,
         (plan, config): (&Plan, &Config),

@@ -29,7 +29,7 @@ impl Moment {
 
 pub(super) struct Timeline {
     pub(super) first_fault: Option<Time>,
-    /// When the last fault had ended, and every node that had booted was ready.
+    /// The time by which all faults had ended and all booted nodes were ready.
     pub(super) faults_end: Time,
     /// The end of the run, after its final reads and checks.
     pub(super) end: Time,

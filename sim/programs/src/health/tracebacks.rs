@@ -2,7 +2,7 @@
 //! child process fails. A header alone proves no bug: the cause may be a lost connection.
 
 const HEADERS: [&str; 5] = [
-    // socketserver, before and since Python 3.9
+    // socketserver: the wording before Python 3.9, then the current wording
     "Exception happened during processing of request",
     "Exception occurred during processing of request",
     // asyncio

@@ -20,7 +20,7 @@ pub(super) fn warning(
     external: &Availability<'_>,
     outcome: &Outcome,
 ) -> Option<ProtocolWarning> {
-    // The engine judges the operations of clients.
+    // If the run has clients, the engine itself checks their operations for vacuity.
     if run.roster.client_count() > 0 || config.has_tests() {
         return None;
     }
@@ -52,7 +52,7 @@ pub(super) fn warning(
 
 fn describe_failed_load(run: &Run, config: &Config, table: &Table) -> Option<String> {
     let rows = || table.rows.iter().filter(|((peers, _), _)| peers.source == Source::Driver);
-    // Undecoded bytes may be messages that need no response.
+    // Undecoded traffic counts as served, because its messages may need no response.
     if rows().any(|((_, route), row)| {
         *route == Route::Undecoded || row.samples.iter().any(|it| it.is_served)
     }) {
@@ -62,7 +62,7 @@ fn describe_failed_load(run: &Run, config: &Config, table: &Table) -> Option<Str
     let Some(((_, route), row)) =
         rows().max_by_key(|((_, it), row)| (*it != Route::Connect, row.samples.len()))
     else {
-        // A driver on the same node as a program can reach it through files and Unix sockets.
+        // A driver on a program's node needs no packets: it can use files and Unix sockets.
         let has_program = |node: NodeId| {
             config.programs.get(kind_of(node, &run.roster)).is_some_and(|it| it.may_have_command())
         };
@@ -81,8 +81,8 @@ fn describe_failed_load(run: &Run, config: &Config, table: &Table) -> Option<Str
     }
 }
 
-/// Returns true if a run has checked something besides its programs staying up. Exit statuses count
-/// as a check if all programs have finished, or if only one is still running and none has a port.
+/// Returns true if a run has any check beyond keeping its programs up. Exit statuses count as a
+/// check if all programs have finished, or if only one is still running and no program has a port.
 fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
     let mut patterns = config.programs.values().flat_map(|program| &program.fail_on);
     let has_assertions = outcome.standings.iter().any(|status| {

@@ -1,4 +1,4 @@
-//! Runs a user's command on a node of a stopped run, which continues without new faults.
+//! Runs a user's command on a node of a stopped run. The run resumes for this, without new faults.
 
 use super::Run;
 use crate::config::{Config, Program, kind_of};
@@ -103,8 +103,8 @@ pub(crate) fn run_command(
     Ok(())
 }
 
-/// Resolves a relative `word` to a host file. Tries the working directory first, and then the paths
-/// in the scenario's commands that end with `word`.
+/// Resolves the relative path `word` to a host file. Tries the working directory first. Then
+/// searches the scenario's commands for an absolute path that ends with `word`.
 fn find_scenario_file(word: &str, program: &Program, config: &Config, run: &Run) -> Option<String> {
     let path = Path::new(word);
     if path.is_absolute() || program.provides(word) {

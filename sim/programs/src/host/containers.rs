@@ -13,7 +13,8 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 pub(crate) struct Containers {
     mounts: Vec<Resolved>,
-    /// Each existing container's settings, and the kind of shutdown that ends its latest boot.
+    /// For each existing container: its settings, and how its latest boot ended. The shutdown is
+    /// `Crash` until another kind is recorded.
     existing: VecMap<NodeId, (Program, Shutdown)>,
     groups: Vec<Group>,
     /// How many times a port in any `Group` has been bound by a new owner.

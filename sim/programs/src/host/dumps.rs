@@ -100,8 +100,8 @@ pub(crate) fn report_crash(run: &Run, outcome: &mut Outcome) -> Vec<String> {
     lines
 }
 
-/// If a command has timed out in a run without programs, adds the stacks of the blocked threads to
-/// the violation's message.
+/// Adds the stacks of blocked threads to the message of a timeout violation. Applies only if the
+/// run has no programs, just commands such as drivers.
 pub(crate) fn report_blocked(run: &Run, config: &Config, outcome: &mut Outcome) {
     let Ending::Violated(violation) = &mut outcome.ending else { return };
     if violation.reason != "timeout" || config.programs.values().any(Program::may_have_command) {

@@ -174,7 +174,7 @@ impl<'r> Epilogue<'r> {
         }
         let mut response = self.run.machine(node).run_after_end(self.run, inputs);
         if let Some(tracker) = self.tracker {
-            // This call puts the watchdog back into its idle state. No history is checked here.
+            // This call only puts the watchdog back into its idle state, despite its name.
             tracker.checks_history();
         }
         match self.programs.get_mut(&node).map(|it| it.observe(self.run, monotonic, &mut response))

@@ -1,4 +1,4 @@
-//! Applies the faults that a node's machine implements.
+//! Applies the faults that act inside a node's machine: network, file and syscall faults.
 
 use super::machine::KernelActivity;
 use super::{Machine, Run, network_faults};

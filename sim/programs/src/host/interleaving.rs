@@ -20,7 +20,7 @@ struct PointUse {
 }
 
 pub(crate) struct Interleaving {
-    /// Whether the protocol has the table `limits`, which `maelstrom` lacks.
+    /// Whether the protocol's configuration has a `limits` table. False for `maelstrom`.
     has_limits: bool,
     pub(crate) script: Option<DelayScript>,
     /// The thread delays so far. They are collected only if the plan has a delay script.

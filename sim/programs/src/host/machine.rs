@@ -34,8 +34,8 @@ pub(crate) struct Machine {
     clock: Clock,
     wall_offset: u64,
     /// A random offset, in nanoseconds, that is added to the monotonic time in tracer requests, so
-    /// that machines read different times. It is zero unless the machine boots before time 0,
-    /// because a later boot uses the engine's node clock, which starts at a random value.
+    /// that machines read different times. Only a machine that boots before time 0 needs it. Other
+    /// machines use the engine's node clock, which already starts at a random value.
     monotonic_offset: u64,
     /// The monotonic time at which the run began.
     run_start: u64,
@@ -268,7 +268,7 @@ impl Machine {
         KernelActivity { packets, wake, note, no_effect, ..KernelActivity::default() }
     }
 
-    /// Simulates a power loss with the given tracer input, or a SIGKILL if there is none.
+    /// Simulates a crash: a power loss if `power_loss` holds its tracer input, otherwise a SIGKILL.
     pub(super) fn crash(&mut self, run: &Run, power_loss: Option<Input>) -> KernelActivity {
         let Some(input) = power_loss else {
             self.crash_losses.total += u64::from(self.is_booted() && !self.has_halted);

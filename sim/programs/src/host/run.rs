@@ -55,7 +55,7 @@ pub(crate) struct Run {
     pub(crate) failure_cause: RefCell<Option<String>>,
     /// How long stalls delayed the latest exit, in nanoseconds. See [`Response::exit_delay`].
     pub(crate) exit_delay: Cell<u64>,
-    /// Maps the properties `drivers` and `final-checks` to the first command that violated each.
+    /// The first command that violated the property `drivers`, and likewise for `final-checks`.
     pub(crate) failed_commands: RefCell<VecMap<&'static str, String>>,
     pub(crate) assertions: Rc<Assertions>,
     pub(crate) unmet_needs: RefCell<UnmetNeeds>,
@@ -241,14 +241,14 @@ impl Run {
         }
     }
 
-    /// Returns the port of `node` to which built-in clients connect, if they do.
+    /// Returns the port on `node` that built-in clients use, or `None` if they do not use `node`.
     pub(crate) fn client_port(&self, node: NodeId) -> Option<u16> {
         let (kind, port) = self.client_target.as_ref()?;
         (kind == kind_of(node, &self.roster)).then_some(*port)
     }
 
-    /// Returns the function in which the latest crash on `node` happened, if `status` matches the
-    /// crash's signal. The exit code that a shell reports for that signal matches too.
+    /// Returns the function in which the latest crash on `node` happened, if `status` matches that
+    /// crash. It matches if it is the crash's signal, or a shell's exit code for that signal.
     pub(crate) fn crash_function(&self, node: NodeId, status: &ExitStatus) -> Option<String> {
         let (signal, function) = self.crash_sites.borrow().get(&node)?.clone();
         function.filter(|_| ExitStatus::Signal(signal).shell_code() == status.shell_code())

@@ -88,7 +88,7 @@ pub(super) fn has_disk_faults(faults: &[Fault]) -> bool {
     can_lose_power(faults) || faults.iter().any(acts_on_disk)
 }
 
-/// Returns true if [`has_disk_faults`] can hold for a plan of `scenario`.
+/// Returns true if `scenario` can produce a plan with disk faults. See [`has_disk_faults`].
 pub(crate) fn may_have_disk_faults(Scenario { faults, chaos, .. }: &Scenario) -> bool {
     has_disk_faults(faults)
         || chaos.crash.as_ref().is_some_and(|crash| crash.unsynced != Unsynced::Keep)

@@ -9,7 +9,7 @@ use squall_tracer::{Error, Reuse, Tracer};
 use std::rc::Rc;
 
 const MEMORY_VARIABLE: &str = "SQUALL_SNAPSHOT_MEMORY";
-/// Plans with power losses need different tracer settings than those without, so two are cached.
+/// One tracer for plans with power losses and one for plans without, since their settings differ.
 const TRACERS_MAX: usize = 2;
 
 /// The state of a [`PrefixCache`].

@@ -8,11 +8,11 @@ use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{Input, NetworkEvent, Request, Response, Warning};
 
-/// How many pairs of a node and an unresolved name a run lists.
+/// The maximum number of (node, unresolved name) pairs that a run records.
 const MAX_NAMES: usize = 256;
 
-/// Certificates in this directory cause no warning, except in containers. HAProxy loads all of
-/// them, including the host's own certificate from Debian's `ssl-cert`.
+/// A not-yet-valid certificate in this directory causes no warning, except in a container. HAProxy
+/// loads every certificate here, including the one that Debian's `ssl-cert` creates for the host.
 const HOST_TRUST_STORE: &str = "/etc/ssl/certs/";
 
 #[derive(Default)]

@@ -351,7 +351,7 @@ fn check_counter(run_history: &RunHistory<'_, Maelstrom>, facts: &RunInfo) -> Hi
     }
 }
 
-/// Returns every value that is `certain` plus the sum of a subset of `indeterminate`.
+/// Returns all possible sums of `certain` and any subset of `indeterminate`.
 fn possible_sums(certain: i64, indeterminate: &[i64]) -> BTreeSet<i64> {
     let mut sums = BTreeSet::from([certain]);
     for delta in indeterminate {

@@ -106,7 +106,7 @@ impl ProtocolError {
         ProtocolError::new("no-such-node", message)
     }
 
-    /// Returns the error for a message to a client that lacks `in_reply_to`.
+    /// Returns the error for a message that is sent to a client without `in_reply_to`.
     pub(super) fn missing_in_reply_to(envelope: &Envelope<'_>, body: &Value) -> ProtocolError {
         let message = format!(
             "tells {} {body} without `in_reply_to`, the `msg_id` of the request that it answers.",

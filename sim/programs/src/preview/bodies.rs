@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddrV4;
 use std::rc::Rc;
 
-/// How many labels a body keeps, to describe retransmitted segments.
+/// How many segment labels are kept per body, so that retransmissions can be described.
 const MAX_RECENT_LABELS: usize = 16;
 
 /// The source and the destination of a stream.

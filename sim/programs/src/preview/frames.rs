@@ -40,7 +40,7 @@ pub(crate) struct Frames {
     decoder: Box<dyn Decoder>,
     /// The start of a frame whose remaining bytes have not arrived yet.
     buffer: Vec<u8>,
-    /// The number of upcoming bytes to discard, which are beyond [`MAX_FRAME_PREFIX`].
+    /// How many more bytes to discard, because the current frame exceeds [`MAX_FRAME_PREFIX`].
     skip: usize,
 }
 

@@ -37,8 +37,8 @@ impl Labels {
     /// Describes the payload of the message's packet at `index`.
     pub(crate) fn describe(&self, index: usize, packet: &Packet) -> String {
         match self.0.iter().find(|(labelled, _)| *labelled == index) {
-            // Decoded HTTP/1 bodies appear only in text for people. The plain text must not change,
-            // because baselines store a hash of its first word.
+            // Use a decoded HTTP/1 body only in output for people. The other, plain form must stay
+            // stable, because baselines store a hash of its first word.
             Some((_, (label, is_framed))) if *is_framed || is_for_people() => label.to_string(),
             _ => super::describe(packet.payload()),
         }

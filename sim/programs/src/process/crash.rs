@@ -5,8 +5,8 @@ use crate::preview;
 use squall::log_line::normalize;
 use squall::prelude::Span;
 
-/// How long before an exit a log line may be printed and still explain that exit, in nanoseconds.
-/// The margin allows shutdown hooks to run in between.
+/// A log line can explain an exit only if it was printed at most this many nanoseconds earlier. The
+/// margin allows shutdown hooks to run in between.
 const MAX_LINE_AGE: u64 = Span::secs(1).as_nanos();
 /// How many characters of a line are quoted.
 const MAX_QUOTE_CHARS: usize = 200;

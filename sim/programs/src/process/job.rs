@@ -15,8 +15,8 @@ const OVERFLOW_TAIL_BYTES: usize = 4096;
 pub(crate) enum StdoutUse {
     /// Standard output carries log lines, possibly mixed with responses to clients.
     Log,
-    /// Standard output carries only protocol messages. A longer run prints more messages, so
-    /// [`MAX_OUTPUT`] limits the output of each event instead of the total.
+    /// Standard output carries only protocol messages. Their total size grows with the run's
+    /// length, so [`MAX_OUTPUT`] limits the output of each event instead of the total.
     Messages,
 }
 
@@ -51,7 +51,7 @@ impl Job {
         response.exits.iter().find(|(job, _)| *job == self.id).map(|(_, status)| status)
     }
 
-    /// Resets the counts for the output limit, keeping only the bytes of unterminated lines.
+    /// Resets the counters for the output limit. The bytes of unterminated lines still count.
     pub(super) fn reset_output_size(&mut self) {
         self.output_size = self.partial.iter().map(|(_, bytes)| bytes.len()).sum();
         self.line_count = 0;
@@ -94,7 +94,7 @@ impl Job {
         self.partial.iter().any(|(_, bytes)| String::from_utf8_lossy(bytes).contains(text))
     }
 
-    /// Returns the unterminated lines, except for the start of a JSON response on standard output.
+    /// Returns the unterminated lines. Skips a line on standard output that looks like JSON.
     pub(super) fn partial_log_lines(&self) -> impl Iterator<Item = Cow<'_, str>> {
         let is_log = |(stream, bytes): &&(Stream, Vec<u8>)| {
             bytes.first().is_some_and(|first| *first != b'{' || *stream != Stream::Stdout)

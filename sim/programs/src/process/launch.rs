@@ -17,7 +17,8 @@ const DEFAULT_MAX_STALL: Span = Span::millis(2);
 /// and longer stalls could use up `ready.within`.
 const STARTUP_MAX_STALL: Span = Span::micros(1);
 
-/// Extra CPUs let other goroutines run while a stalled thread holds one of Go's processors (P).
+/// The CPU count if `limits.stall_sync` is set. A stalled thread holds one of Go's processors (P),
+/// so other goroutines need extra CPUs to keep running.
 const CPUS_WITH_SYNC_STALLS: u32 = 8;
 
 /// Builds a tracer command from `words` and the environment of `program`, with placeholders
@@ -62,7 +63,7 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     let words = program.commands().flatten().chain(program.environment.values());
     boot.referenced = words.map(expand).collect();
     boot.referenced.extend(run.cluster().command_words_on(node).map(expand));
-    // Convert to real paths, which a symlink, a `#!` line or a library path may use.
+    // Use real paths: a symlink, `#!` line or library path may refer to a file by its real path.
     boot.referenced.iter_mut().for_each(|word| *word = project::real_word(word));
     boot.working_dir = program.host_working_dir().cloned();
     boot.referenced.extend(boot.working_dir.clone());

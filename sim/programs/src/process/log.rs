@@ -7,7 +7,7 @@ use squall::prelude::View;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Display};
 
-/// The labels of the last three log lines, newest first, in the node state that traces display.
+/// The field names under which traces show a node's last three log lines, newest first.
 const TAIL_FIELDS: [&str; 3] = ["printed last", "printed before", "printed earlier"];
 /// The separator between log lines that are joined into a single line.
 const SEPARATOR: &str = " / ";

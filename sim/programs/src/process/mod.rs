@@ -94,11 +94,11 @@ pub(crate) struct Process {
     handshake: Option<Deadline>,
     /// The drivers and final checks that have failed.
     failed_commands: Vec<(CommandPurpose, PropertyFailure)>,
-    /// The log output captured when a server last exited or a process last crashed. It is quoted if
-    /// that exit later ends the program.
+    /// The log output captured at the latest server exit or process crash. The violation quotes it
+    /// if the process is not replaced in time.
     server_exit: Option<report::ExitOutput>,
-    /// The description of the first response that a client could not parse, and whether it looks
-    /// like a mistake in the scenario.
+    /// Describes the first response that a client could not parse. The flag is true if the likely
+    /// cause is a mistake in the scenario.
     malformed: OnceCell<(String, bool)>,
     /// The monotonic time for which [`Timer::Wake`] is set.
     wake: Option<u64>,
@@ -221,8 +221,8 @@ impl Process {
             self.supervisor.events = earlier.events;
         }
         if self.run.has_change_steps && self.restarts > 0 {
-            // Add a dummy step. The first step after a crash reuses the number of the step that the
-            // crash prevented, so no other fault could target a real step there.
+            // Add a dummy step. The first step after a crash has the same number as the step that
+            // the crash prevented. If it were a real step, no other fault could target it.
             mark_step(cx);
         }
         self.run.machine(self.id).boot(cx.now(), cx.random());

@@ -37,7 +37,7 @@ pub(super) struct Readiness {
     pub(super) deadline: Deadline,
     probe: Probe,
     probe_timeout: Span,
-    /// For `ready.settles`, the monotonic time from which the program is ready even without a port.
+    /// For `ready.settles`: the monotonic time when the program counts as ready without a port.
     settles_at: Option<u64>,
     /// Whether `settles_at` has passed.
     pub(super) has_settled: bool,

@@ -118,8 +118,8 @@ impl Process {
         self.run.health().panics.scan(self.id, source, origin, line, is_fatal);
     }
 
-    /// Scans redirected standard error and sanitizer log files for reports. Only the program's own
-    /// panics count, because probes and scripts redirect those of tools that they expect to fail.
+    /// Scans redirected standard error and sanitizer log files for reports. Panics count only if
+    /// they come from the program: probes and scripts often silence tools that they expect to fail.
     pub(super) fn scan_redirected_output(&self) {
         let lines = self.run.health().redirected.take_lines(self.id);
         for (job, line) in lines {

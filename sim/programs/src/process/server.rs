@@ -107,7 +107,8 @@ pub(super) struct Server {
     ready_at: Option<u64>,
     /// Whether any process of the program has bound a port.
     pub(super) has_bound: bool,
-    /// The status of the main process that exited last.
+    /// The exit status of the latest main process to exit. A main process is a command's first
+    /// process, or an orphan (such as a daemon) of a main process that exited with 0.
     main_status: Option<ExitStatus>,
     /// The last child that a signal killed, with the monotonic time.
     killed_child: Option<(ProcessExit, Now)>,
@@ -165,8 +166,8 @@ impl Server {
         exit.is_crash().then_some(Change::Crashed(exit))
     }
 
-    /// Returns true if an exited process may have been the server, and the ports cannot tell
-    /// whether it was. Only main processes and failed processes qualify.
+    /// Returns true if an exited process may have been the server, in a program whose ports do not
+    /// identify the server. Only main processes and failed processes qualify.
     fn may_have_served(&self, process: &ProcessExit, now: Now) -> bool {
         let has_run = process.lifetime > 0 && self.ready_at.is_some_and(|at| at < now.monotonic);
         self.ports.is_empty()
@@ -198,14 +199,15 @@ impl Server {
             || is_unopposed && exit.is_crash()
     }
 
-    /// Returns the server's port if no process owns that port now that `process` has exited.
+    /// Returns the server's port if the exit of `process` has left that port without an owner.
     fn abandoned_port(&self, process: &ProcessExit, exit: &Exit) -> Option<u16> {
         let ProcessExit { ports, remaining_ports, .. } = process;
         if !self.ports.is_empty() {
             let is_abandoned = |port: &u16| ports.contains(port) && !remaining_ports.contains(port);
             return self.ports.iter().copied().find(is_abandoned);
         }
-        // Without a known port, a child that exits may be a temporary server, as in a test suite.
+        // If no port is known, a child counts as the server only if it crashed. Otherwise it may
+        // have been a temporary server, as in a test suite.
         let is_server = remaining_ports.is_empty() && (process.is_main || exit.is_crash());
         if is_server { ports.first().copied() } else { None }
     }
@@ -274,7 +276,7 @@ pub(super) fn is_crash(status: &ExitStatus) -> bool {
     is_one_of(status, &CRASH_SIGNALS)
 }
 
-/// Returns true unless a process has succeeded or has been asked to stop.
+/// Returns true for any exit other than a success or a requested stop, such as by SIGTERM.
 fn is_failure(status: &ExitStatus) -> bool {
     !matches!(status, ExitStatus::Code(0 | TERMINATED)) && !is_one_of(status, &STOP_SIGNALS)
 }

@@ -263,8 +263,8 @@ impl Supervisor {
         self.crash_loop.update(now);
     }
 
-    /// Returns a process that will not be replaced in time. If the node will sleep past the
-    /// deadline, the process is returned at once, so that a later crash fault cannot hide the loss.
+    /// Returns an exited process whose replacement will miss its deadline. If the node will sleep
+    /// past the deadline, returns the process now, before a crash fault can hide the loss.
     fn poll_overdue(&mut self, run: &Run, now: Now, response: &Response) -> Option<Overdue> {
         self.server.deadline()?;
         let can_be_woken = response.has_sockets
@@ -605,8 +605,8 @@ impl Supervisor {
         }
     }
 
-    /// Returns true if a successful exit meets `ready.completes`. If `ready.settles` is also set,
-    /// the program may be a server. It then completes only if it had no known or reachable port.
+    /// Returns true if a successful exit meets `ready.completes`. If `ready.settles` is also set, a
+    /// program with a known or reachable port counts as a server, and so does not complete.
     fn may_complete(&self, run: &Run) -> bool {
         let Some(ready) = &self.config.ready else { return false };
         let is_server = self.has_known_port(run) || run.health().network.is_reachable(self.node);

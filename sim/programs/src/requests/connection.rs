@@ -33,7 +33,7 @@ impl Route {
     }
 }
 
-/// A request, and what has arrived of its response.
+/// A request, and the part of its response that has arrived so far.
 #[derive(Debug)]
 pub(crate) struct Exchange {
     /// The route, before the ids and the query are removed from it.
@@ -71,7 +71,7 @@ impl Exchange {
     fn abort(&mut self, end: TapEnd, now: Time) {
         let problem = match end {
             _ if self.status != Status::Succeeded => return,
-            // Not a failure: the client closed as data arrived, so it did not wait for the rest.
+            // Not a failure: the client closed at the instant data arrived, so it was not waiting.
             TapEnd::ClientClosed if self.last_data == Some(now) => return,
             TapEnd::Overflow => return,
             TapEnd::ClientClosed => "the client gave up",

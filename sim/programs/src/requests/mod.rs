@@ -1,4 +1,4 @@
-//! Follows the requests of programs, drivers and clients, as their senders see them.
+//! Tracks the requests of programs, drivers and clients, from the sender's point of view.
 //!
 //! The tracer reports the bytes of each outgoing connection. [`protocol`] decodes them,
 //! [`connection`] matches responses with requests, and [`table`] keeps the results by route.
@@ -21,7 +21,7 @@ use squall::sorted::VecMap;
 use squall_tracer::ipc::{JobId, TapEnd, TapEvent};
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-/// The result of a request. An error has its description.
+/// The result of a request. The error variants hold a description of the error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
     Succeeded,

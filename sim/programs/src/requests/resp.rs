@@ -26,9 +26,9 @@ pub(super) struct Resp {
     is_client: bool,
     /// The start of the current line or string.
     text: Vec<u8>,
-    /// The number of bytes that remain of a bulk string, with its line ending.
+    /// The number of bytes left in a bulk string, including its line ending.
     remaining_bytes: usize,
-    /// The number of elements that remain of the current value, at all levels of nesting.
+    /// The number of elements left in the current value, summed over all levels of nesting.
     remaining_elements: usize,
     /// The first line of the current value, and its first few bulk strings.
     words: Vec<String>,

@@ -10,7 +10,7 @@ use squall::sorted::{VecMap, VecSet};
 use std::net::Ipv4Addr;
 
 const SEPARATORS: [char; 4] = ['/', '?', '=', '&'];
-/// The maximum number of routes per port. Further paths share one route per method.
+/// The maximum number of routes per port. Any further paths are merged into one route per method.
 const MAX_ROUTES: usize = 200;
 
 /// The kind of command that sends a request.
@@ -116,8 +116,8 @@ impl Table {
         nodes
     }
 
-    /// Returns `Observations::routes_before_faults`: each route, paired with the kind of each fault
-    /// that began after one of its requests, and whether such a request was still open.
+    /// Returns `Observations::routes_before_faults`. Each tuple says that a fault began after a
+    /// request to a route: (route, kind of fault, whether such a request was still open).
     pub(crate) fn routes_before(&self, faults: &[Injection]) -> VecSet<(String, String, bool)> {
         let mut found = VecSet::new();
         for ((_, route), row) in self.rows.iter() {

@@ -9,7 +9,8 @@ use squall::logs::{self, Level};
 use squall::prelude::Time;
 
 const MAX_CHARS: usize = 200;
-/// How many engine events a trace folds into one request's row. Later packets keep their own rows.
+/// The maximum number of engine events that are merged into one request's row in a trace. Any later
+/// packets of the request get their own rows.
 const MAX_EVENTS: usize = 16;
 
 /// A preview of an exchange's request and response. It stays empty unless requests are logged.

@@ -89,8 +89,8 @@ impl Connections {
         shared: &Shared,
         inputs: &mut Vec<Input>,
     ) -> (ClientId, &mut Connection) {
-        // Abandon a connection that still has an unanswered (timed-out) request, if the request is
-        // a declared operation or a fault has dropped the connection.
+        // Abandon the connection if an earlier request timed out and is still unanswered, but only
+        // if that request is a declared operation or a fault has dropped the connection.
         let is_abandoned =
             |it: &Connection| it.declared.is_some() || it.is_dropped && !it.pending.is_empty();
         if let Some(id) = self.ids.get(&process).copied()
@@ -206,7 +206,8 @@ impl Connection {
         shared: &Shared,
     ) {
         let Some(request) = &self.declared else {
-            // Stop using the connection, or these unsolicited bytes would answer the next request.
+            // These bytes are unsolicited. Stop using the connection, so that they are not mistaken
+            // for the response to the next request.
             self.is_closing = true;
             return;
         };

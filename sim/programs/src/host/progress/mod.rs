@@ -22,7 +22,8 @@ use test_commands::{Slot, Template};
 pub(crate) const DEFAULT_COMMAND_TIMEOUT: Span = Span::secs(60);
 /// After the faults have ended, a node that stays down for this long is assumed not to return.
 const PERMANENTLY_DOWN_AFTER: Span = Span::secs(2);
-/// The longest that a program waits for a started node in its `after_start` to become ready.
+/// How long a program waits for an `after_start` dependency to become ready, counted from that
+/// dependency's start. After this time, the program starts anyway.
 const HEAD_START: Span = Span::secs(5);
 /// The final health checks begin this long before the run ends, so that most finish within the run.
 const FINAL_HEALTH_LEAD: Span = Span::secs(1);
@@ -47,7 +48,7 @@ struct NodeProgress {
     /// When the node was first allowed to start its program.
     started_at: Option<Span>,
     has_ready_condition: bool,
-    /// Set if the program counts as ready immediately after later boots.
+    /// Set if the program counts as ready as soon as its node reboots.
     shortcut: Option<Shortcut>,
 }
 
@@ -163,13 +164,13 @@ pub(crate) struct ClusterProgress {
     /// readiness timeout.
     stall_timeout: Span,
     default_command_timeout: Span,
-    /// Why `checks.responds_within` still needs requests from the repeating drivers.
+    /// Whether and why the repeating drivers must send more requests for `checks.responds_within`.
     demand: Demand,
     /// The value of [`ResponseLimits::total`], or zero.
     recovery: Span,
     /// How long ordinary tests may keep failing after the faults have ended.
     test_recovery: Option<Span>,
-    /// The total time during which faults were active, and the time of its last increase.
+    /// The total time during which faults were active, and when that total last grew.
     fault_time: (Span, Time),
     /// Warnings about possible failures that were tolerated, as pairs of reason code and sentence.
     pub(crate) doubts: Vec<(&'static str, String)>,

@@ -63,8 +63,8 @@ impl ClusterProgress {
         self.storm.max(self.last_boot().since(Time::ZERO))
     }
 
-    /// Returns the earliest time for a repeating driver's last start. Each driver repeats until it
-    /// has started at or after this time.
+    /// Returns the cutoff for repeating drivers. A driver stops repeating once it has made a start
+    /// at or after the cutoff.
     fn last_start_due(&self) -> Option<Span> {
         let faults_end = self.faults_end();
         let due = match self.demand {

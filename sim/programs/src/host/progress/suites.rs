@@ -81,15 +81,16 @@ impl ClusterProgress {
         }
     }
 
-    /// Returns true if a test has passed after the faults, or still fails after its recovery time.
+    /// Returns true if the test passed after the faults, or was still failing when its time to
+    /// recover ran out.
     pub(crate) fn has_verdict(&self, suite: &Suite) -> bool {
         let allowance = if suite.failure.is_some() { self.test_recovery } else { None };
         let due = self.quiet_since() + allowance.unwrap_or_default();
         suite.began.is_some_and(|began| due <= self.time_at(began))
     }
 
-    /// Returns when a test that ended at `exited_at` starts again. After the faults the pauses
-    /// double, because each run of a test is costly.
+    /// Returns when to restart a test that ended at `exited_at`. After the faults, the pause
+    /// doubles each time, because each run of a test is costly.
     pub(super) fn next_test_start(&self, exited_at: Span, pause: Span) -> Option<Span> {
         let quiet = self.origin? + self.quiet_since().since(Time::ZERO);
         let next = exited_at + pause.max(exited_at.saturating_sub(quiet));

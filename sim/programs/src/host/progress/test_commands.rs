@@ -15,12 +15,12 @@ use squall_tracer::ipc::Command;
 const ROUND_LENGTHS: [Span; 3] = [Span::millis(500), Span::secs(1), Span::secs(2)];
 /// How many copies of a parallel driver may run at once on a node.
 const COPY_COUNTS: [u32; 3] = [1, 2, 4];
-/// One in this many rounds belongs to a serial driver, if there are parallel ones too.
+/// If there are parallel drivers, one round in this many is reserved for a serial driver.
 const SERIAL_ROUND_ODDS: u64 = 4;
-/// One in this many drivers is left out of a run.
+/// A run omits each driver with a chance of one in this many, but keeps at least one driver.
 const OMISSION_ODDS: u64 = 4;
-/// The timeout of the commands that run without faults. A driver that must complete for a
-/// `finally_` command gets this much time on top of the run's duration.
+/// The timeout of the commands that run outside the storm. If a `finally_` command needs the
+/// drivers to complete, their timeout is this value plus the run's duration.
 const TIMEOUT: Span = Span::secs(600);
 const SIGKILL: i32 = 9;
 
@@ -35,7 +35,7 @@ pub(super) struct Slot {
     is_wanted: bool,
 }
 
-/// The decisions and events that concern all test commands of a run.
+/// The state that all test commands of a run share.
 #[derive(Default)]
 pub(super) struct Template {
     seed: u64,
@@ -61,8 +61,8 @@ fn choose<T: Copy>(random: &mut Stream, items: &[T]) -> Option<T> {
     (!items.is_empty()).then(|| items[random.below(items.len() as u64) as usize])
 }
 
-/// Returns the commands that a run uses, in the order of their phases. An `eventually_` command may
-/// follow the `finally_` command as a fallback, which runs instead if a driver does not complete.
+/// Selects a run's commands, in the order of their phases. If it selects a `finally_` command, it
+/// may add an `eventually_` command as a fallback, to run instead if a driver does not complete.
 fn select<'c>(all: &'c [TestCommand], random: &mut Stream) -> Vec<&'c TestCommand> {
     let mut templates = Vec::new();
     for command in all.iter().filter(|command| command.role().is_some()) {
@@ -119,8 +119,8 @@ impl AssignedCommand {
 }
 
 impl ClusterProgress {
-    /// Assigns the commands of the template that `seed` selects. They follow the scenario's own
-    /// commands of the same phase.
+    /// Uses `seed` to select a template, and assigns its commands to nodes. In each phase, they
+    /// come after the scenario's own commands.
     pub(crate) fn add_test_commands(&mut self, all: &[TestCommand], seed: u64, roster: &Roster) {
         for command in all.iter().filter(|command| command.role().is_none()) {
             let (kind, path) = (&command.kind, &command.path);
@@ -189,7 +189,7 @@ impl ClusterProgress {
         Stream::named(self.template.seed, StreamKind::Node, &name).below(bound)
     }
 
-    /// Returns the index of the serial driver to which a round belongs, if any.
+    /// Returns the index of the serial driver for which `round` is reserved, if any.
     fn serial_owner(&self, round: u64) -> Option<usize> {
         let indices = |role| {
             (0..self.assignments.len()).filter(move |it| self.assignments[*it].role() == Some(role))
@@ -289,7 +289,7 @@ impl ClusterProgress {
         }
     }
 
-    /// Records that a command for which [`AssignedCommand::may_overrun`] holds has been stopped.
+    /// Records that a command timed out and was stopped. See [`AssignedCommand::may_overrun`].
     pub(crate) fn record_overrun(&mut self, index: usize) {
         let command = &self.assignments[index];
         let reason = format!("{} was killed because it did not end", command.title);
