@@ -76,13 +76,14 @@ impl TestCommand {
         self.path.rsplit('/').next().unwrap_or_default()
     }
 
-    /// Returns `None` for an executable without a known prefix, which only gets a warning.
+    /// Returns the role that the file name's prefix selects. An unknown prefix gives `None`, and
+    /// causes only a warning.
     pub(crate) fn role(&self) -> Option<Role> {
         PREFIXES.iter().find(|(prefix, _)| self.file_name().starts_with(prefix)).map(|it| it.1)
     }
 }
 
-/// Returns the test commands of all kinds.
+/// Returns the test commands of every node kind.
 pub(crate) fn discover(
     scenario: &Scenario,
     config: &Config,
@@ -204,7 +205,7 @@ impl<'a> NodeFiles<'a> {
         }
     }
 
-    /// Returns a directory's entries in order, without helpers. For a file, the list is empty.
+    /// Returns a directory's entries in order, except `helper_*`. For a file, the list is empty.
     fn list(&self, directory: &Path) -> io::Result<Vec<PathBuf>> {
         let below = self.copies.iter().filter_map(|(to, _)| to.strip_prefix(directory).ok());
         let mut names: Vec<String> =

@@ -28,7 +28,8 @@ pub(crate) fn select_story(recording: &Recording) -> Option<Selection> {
     Some(builder.select(&recording.outcome, &recording.operations, &novel_events(recording)))
 }
 
-/// Returns the last few events up to the violation that print a line seen in no passing run.
+/// Returns the last few events that print a novel log line, meaning one that no passing run
+/// printed. Events after the violation are ignored.
 fn novel_events(recording: &Recording) -> Vec<EventId> {
     const EVENTS_MAX: usize = 4;
     let (Some(violation), true) = (recording.violation(), recording.has_programs()) else {

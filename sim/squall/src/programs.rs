@@ -236,7 +236,7 @@ struct Results {
     /// The output directory of a sweep. It is kept if the test fails, because it holds the repros.
     out: Option<PathBuf>,
     code: Option<i32>,
-    /// The runs, followed by their summary.
+    /// One JSON record per run, followed by a summary record.
     records: Vec<Value>,
     stderr: String,
 }
@@ -267,7 +267,7 @@ impl Results {
             // Fall back to `problem`: an executable from an earlier release prints no `message`.
             format!("{label}: {}", text(gap.get("message").unwrap_or(&gap["problem"])))
         };
-        // A sweep has a list for each scenario.
+        // In a sweep's summary, `gaps` holds a separate list for each scenario.
         let lists = self.records.iter().flat_map(|summary| match &summary["gaps"] {
             Value::Object(by_scenario) => by_scenario.values().collect(),
             list => vec![list],

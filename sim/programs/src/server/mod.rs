@@ -73,7 +73,7 @@ pub(crate) struct Shared {
     connections: Cell<u64>,
     /// The operation generator, if the plan sets `config.workload`.
     pub(crate) generator: Option<Generator>,
-    /// Present if the plan has `config.operations`.
+    /// The workload of declared operations, if the plan has `config.operations`.
     pub(crate) declared: Option<Rc<DeclaredWorkload>>,
 }
 

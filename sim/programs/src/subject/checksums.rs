@@ -40,13 +40,14 @@ pub(super) fn record_image(program: &Program, checksums: &mut Checksums) -> Resu
     Ok(())
 }
 
-/// Returns the key of a bind mount's digest. A prefix separates it from a `copy` of the same path.
+/// Returns the key under which a bind mount's digest is stored. The key has a prefix, so that it
+/// cannot collide with the key of a `copy` of the same path.
 pub(super) fn mount_key(source: &str) -> String {
     format!("{MOUNT_PREFIX}{source}")
 }
 
-/// Lists the commands and images that `config` starts, each with its files that differ from
-/// `recorded`. An image is listed as `image SOURCE`, followed by the scenario's `entrypoint`.
+/// Lists the commands and images that `config` starts. Each entry names its files whose checksums
+/// differ from `recorded`. An image appears as `image SOURCE`, then the scenario's `entrypoint`.
 pub(super) fn list_commands(
     config: &Config,
     roster: &Roster,

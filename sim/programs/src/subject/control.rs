@@ -9,14 +9,15 @@ use squall::engine::run::Outcome;
 use squall::engine::subject::PlanError;
 use squall::prelude::{Span, Time};
 
-/// The extra time in a control run for a program to exit by itself, which shows that it is a job
-/// rather than a service. Faults can make a job exit early.
+/// Extra time for a control run, to see whether a program exits even without faults. If it does,
+/// the program is a job rather than a service, and the faults only made it exit early.
 const JOB_ALLOWANCE: Span = Span::secs(120);
 
 /// Runs a plan, and returns the checks that passed.
 type Runner<'a> = &'a dyn Fn(&Plan) -> Result<Vec<Topic>, PlanError>;
 
-/// Judges each suspected failure: a violation if its check passes without faults, else a warning.
+/// Reports a suspected failure as a violation if its check passes in a rerun without faults.
+/// Otherwise the failure is only a warning.
 pub(super) fn judge(
     plan: &Plan,
     findings: Findings,

@@ -16,8 +16,8 @@ const MARKERS: [(&str, &str); 6] = [
     ("the Antithesis SDK", "ANTITHESIS_SDK_LOCAL_OUTPUT"),
 ];
 
-/// Returns entries such as `AddressSanitizer in server` for a file of a plan. Results are cached
-/// per process, because a sweep parses its scenario many times.
+/// Lists the detectors in the executable at `path`, as in `AddressSanitizer in server`. Results are
+/// cached per process, because a sweep parses its scenario many times.
 pub(super) fn find(path: &str) -> Vec<String> {
     static CACHE: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
     let file = project::host_path(path);

@@ -11,7 +11,8 @@ fn may_be_job(program: &Program) -> bool {
     program.ready.as_ref().is_some_and(|ready| ready.completes && ready.settles.is_some())
 }
 
-/// Adds test-only kinds to `budget.spare`. Returns true if [`spare_observed`] may find more.
+/// Adds the node kinds that only run tests to `budget.spare`, which exempts them from chaos.
+/// Returns true if [`spare_observed`] may find more load generators.
 pub(super) fn spare_declared(scenario: &mut Scenario, config: &Config) -> bool {
     if scenario.budget.down.is_some() {
         return false;
@@ -25,7 +26,7 @@ pub(super) fn spare_declared(scenario: &mut Scenario, config: &Config) -> bool {
     config.programs.len() > 1 && config.programs.values().any(may_be_job)
 }
 
-/// Adds to `budget.spare` the kinds that, up to time 0, only called other nodes and served nothing.
+/// Adds a node kind to `budget.spare` if its nodes acted only as clients before time 0.
 pub(super) fn spare_observed(plan: &mut Plan, config: &Config, run: &Run) {
     let is_generator = |node: NodeId| {
         let health = run.health();

@@ -326,7 +326,7 @@ enum Purpose {
     Verdict,
     /// The run repeats an earlier run without its faults.
     Control,
-    /// The run ends with a dump of the durable files and of the core files of failed programs.
+    /// The run ends by dumping the nodes' durable files, and the core files of failed programs.
     Dump,
 }
 

@@ -84,7 +84,8 @@ pub(super) fn record_host(config: &mut Value, on_path: Vec<String>) {
     let directory = project::directory().display().to_string();
     let text = without_records(config);
     let spelled_out = on_path.iter().fold(text.clone(), |text, path| text.replace(path, ""));
-    // Skip top-level paths such as `/srv`, and plans with images: a match may be a node's path.
+    // Do not record a top-level directory such as `/srv`, or any directory if the plan has images.
+    // In those cases, a matching path in the plan may be a path on a node rather than on the host.
     let is_named = directory.matches('/').count() > 1
         && !has_images(config).contains(&true)
         && replace_directory(&spelled_out, &directory, "") != spelled_out;
@@ -172,8 +173,8 @@ fn set_source(repro: &mut ReproParts<'_>, source: Option<&Path>) {
     }
 }
 
-/// Searches the ancestors of the working directory and of the repro for the project's `files`.
-/// Returns `None` if the working directory has any of them.
+/// Finds a directory that contains all of `files`, among the ancestors of the working directory and
+/// of the repro. Returns `None` if any of the files exists in the working directory.
 fn find_project(files: &[String], repro: &Path) -> Option<PathBuf> {
     if files.is_empty() || files.iter().any(|file| file != PLACE && exists(file)) {
         return None;
@@ -187,8 +188,8 @@ fn find_project(files: &[String], repro: &Path) -> Option<PathBuf> {
     (found != here).then(|| found.to_owned())
 }
 
-/// Guesses the old project directory: the outermost common ancestor of `files` such that their
-/// paths relative to it all exist in the current project.
+/// Guesses the old project directory. A common ancestor of `files` qualifies if replacing it with
+/// the current project directory makes every path exist. Returns the outermost such ancestor.
 fn find_old_project(files: &[String]) -> Option<&str> {
     let mut candidates =
         Path::new(files.first()?).ancestors().filter_map(Path::to_str).collect::<Vec<_>>();

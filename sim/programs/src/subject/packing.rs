@@ -40,7 +40,8 @@ pub(crate) fn inherited(program: &Program) -> impl Iterator<Item = (String, Stri
         };
         match value {
             Some(value) => Some((name.to_string(), value)),
-            // Rename an unset variable, so that the program does not read the padding as its value.
+            // Replace an unset variable with padding of the same size. The padding gets a different
+            // name, so that the program still sees the variable as unset.
             None => Some((format!("_{}", name.get(1..)?), padding?.to_string())),
         }
     })
@@ -59,12 +60,12 @@ struct Contents {
     request: PackRequest,
     /// The cache directory of each bind mount, with its source.
     mounts: Vec<(PathBuf, PathBuf)>,
-    /// The lines about variables and inline files in the archive's listing.
+    /// The lines of the archive's listing that describe variables and inline files.
     settings: BTreeSet<String>,
 }
 
 impl Contents {
-    /// Runs `plan`, and stores its repro, trace and used files in place of any earlier ones.
+    /// Runs `plan`, and stores its repro, its trace and the files it used. Overwrites earlier data.
     fn record(&mut self, plan: &Plan, run: &mut RecordFn<'_>) -> Result<(), PlanError> {
         USED.set(Some(BTreeSet::new()));
         let recorded = run(plan);

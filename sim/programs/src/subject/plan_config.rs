@@ -90,7 +90,7 @@ impl SplitPlan {
     }
 }
 
-/// Adds the keys of a new plan. A stored plan without them keeps its earlier behaviour.
+/// Adds the default keys to a new plan. Older stored plans lack them, and so behave as before.
 pub(super) fn add_defaults(table: &mut Value, scenario: &Scenario, config: &Config) {
     if find_name_fault(scenario).is_some() || config.programs.values().any(Program::has_image) {
         table[NAME_SERVER_KEY] = true.into();

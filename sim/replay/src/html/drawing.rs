@@ -9,7 +9,8 @@ use std::fmt::Write;
 
 const ROW_HEIGHT: usize = 18;
 const MIN_LANE_WIDTH: usize = 46;
-/// The total width of the lanes, in pixels. It leaves 65 characters of text in a 1,300 px window.
+/// The total width of the lanes, in pixels. In a 1,300 px window, this leaves room for 65
+/// characters of text beside them.
 const LANES_WIDTH: usize = 330;
 /// Lanes are never closer than this, so that an arrow between neighbours can be seen.
 const NARROWEST_LANE: usize = 16;

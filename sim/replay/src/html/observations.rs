@@ -1,4 +1,4 @@
-//! Renders the requests, ended processes and repeated lines of real programs.
+//! Renders the report's tables about real programs: requests, ended processes, repeated log lines.
 
 use super::push_section;
 use super::table::{Row, render_table};

@@ -66,7 +66,7 @@ pub struct Recording {
     has_programs: bool,
     folding: OnceLock<Folding>,
     log_lines: OnceLock<Vec<log_lines::Line>>,
-    /// What the passing runs did in the sweep that found this run.
+    /// Statistics of the passing runs from the same sweep, for comparison with this run.
     passes: Option<TraitCounts>,
     /// The invocations and completions in order, each with its index in `operations`.
     operation_events: OnceLock<Vec<(EventId, usize)>>,

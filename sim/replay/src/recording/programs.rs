@@ -11,7 +11,8 @@ use squall_explore::sweep::failures::TraitCounts;
 pub(crate) const OUTPUT_TARGET: &str = "stdio";
 /// A field that the view of every real program has.
 const OUTPUT_FIELD: &str = "prints";
-/// Fields hidden by default: they say little or repeat the logs. `said so far` is in older traces.
+/// Fields that are hidden by default, because they are uninformative or duplicate the logs. Only
+/// older traces have the field `said so far`.
 const INTERNAL_FIELDS: [&str; 7] = [
     BeforeSync::ACROSS_BLOCKS_FIELD,
     "connections",
@@ -63,7 +64,8 @@ impl Recording {
         self.has_programs
     }
 
-    /// Sets the passing runs to compare with. Lines whose template they lack are highlighted.
+    /// Sets the passing runs to compare with. A log line is highlighted if no passing run printed a
+    /// line with the same template.
     #[doc(hidden)]
     pub fn compare_with(&mut self, passes: TraitCounts) {
         (self.passes, self.log_lines, self.story) =

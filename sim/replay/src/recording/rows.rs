@@ -33,15 +33,15 @@ impl Recording {
             || !program_notes(&self.event_with_text(event)).is_empty()
     }
 
-    /// Returns the node's new role if `event` has changed it. The first role of a Rust node is part
-    /// of its boot.
+    /// Returns the node's new role if `event` has changed it. For a Rust node, taking the first
+    /// role is part of booting and does not count as a change.
     pub(crate) fn new_role(&self, event: &Event) -> Option<&str> {
         let node = event.place.filter(|participant| !participant.is_client())?.index();
         let (old, new) = (self.role(node, EventId(event.id.0 - 1)), self.role(node, event.id));
         (old != new && !new.is_empty() && (self.has_programs() || !old.is_empty())).then_some(new)
     }
 
-    /// Returns where the arrow of a row begins, if it has one, and where it ends.
+    /// Returns the source and destination of a row's arrow. With no arrow, the source is `None`.
     pub(crate) fn row_ends(&self, event: &Event) -> [Option<NodeId>; 2] {
         match (self.folding().requests(event.id), event.kind) {
             ([request, ..], _) if request.server.is_some() => {
@@ -120,13 +120,14 @@ impl Recording {
         self.focus() == Some(id) || self.violation().is_some_and(|it| it.witnesses.contains(&id))
     }
 
-    /// Returns true if a program has printed a line at this event that no passing run prints.
+    /// Returns true if this event has a novel log line, meaning one that no passing run printed.
     pub(crate) fn has_novel_line(&self, id: EventId) -> bool {
         self.has_programs() && self.lines_at(id).iter().any(|line| line.is_novel)
     }
 }
 
-/// Returns the sender and recipient of an event's message. With no message, only its node.
+/// Returns the sender and recipient of an event's message. For an event without a message, returns
+/// `None` and the event's node.
 pub(crate) fn packet_ends(event: &Event) -> [Option<NodeId>; 2] {
     match event.kind {
         EventKind::Deliver { from, .. } => [Some(from), event.place],

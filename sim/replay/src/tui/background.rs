@@ -34,7 +34,7 @@ pub trait Backend: Sync {
 pub struct LoadedRepro {
     /// The recorded run.
     pub recording: Arc<Recording>,
-    /// The origin of the plan, if this program can run it.
+    /// The plan's scenario and seed. `None` if this executable cannot run the plan.
     pub origin: Option<Origin>,
     /// The shell command that opens the run.
     pub command: String,

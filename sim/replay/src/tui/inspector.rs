@@ -1,4 +1,4 @@
-//! The key `i`: prompts for a command, and shows the result of inspecting the selected event.
+//! The inspector (key `i`): runs a user's command at the selected event, and shows the result.
 
 use crate::tui::frame::{Theme, render_text_page};
 use crate::tui::keys::Key;

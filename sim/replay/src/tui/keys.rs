@@ -62,7 +62,7 @@ impl Key {
 /// An action that is slow, or that needs more than a [`View`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Deferred {
-    /// Finds the next search match if true, and otherwise the previous one.
+    /// Finds a search match: `true` searches forwards, and `false` backwards.
     Find(bool),
     Inspect,
     Logs,

@@ -28,7 +28,7 @@ pub(crate) struct LogPane {
     pub(crate) input: Option<String>,
 }
 
-/// A line, and the number of consecutive lines of its node that have the same template.
+/// A row of the log pane. It represents `count` consecutive lines of one node with one template.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogRow {
     pub(crate) line: usize,
@@ -92,7 +92,7 @@ impl LogFilter {
 
     pub(crate) fn select(&self, recording: &Recording) -> Vec<LogRow> {
         let (lines, mut rows) = (recording.log_lines(), Vec::<LogRow>::new());
-        // The row of each node's previous line, unless the filter has rejected that line.
+        // Maps each node to the row of its previous line. No entry if that line was filtered out.
         let mut previous = VecMap::<NodeId, usize>::new();
         let mut faults = recording.fault_events().iter().peekable();
         for (index, line) in lines.iter().enumerate().take_while(|_| !job::is_cancelled()) {
@@ -122,8 +122,8 @@ impl LogPane {
         self.rows.as_deref().unwrap_or_default()
     }
 
-    /// Returns the chosen row if it belongs to the event `cursor`, and otherwise the last row up to
-    /// that event.
+    /// Returns the index of the selected row. This is `chosen` if that row belongs to the event
+    /// `cursor`. Otherwise it is the last row at or before `cursor`.
     pub(crate) fn selected(&self, cursor: EventId) -> usize {
         if self.rows().get(self.chosen).is_some_and(|row| row.event == cursor) {
             return self.chosen;

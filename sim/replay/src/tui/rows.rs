@@ -30,7 +30,7 @@ impl RowFilter {
         RowFilter { query, keep: view.keep, story_events, is_story: view.story, is_unfolded }
     }
 
-    /// Resets the view to this filter, after the scan for a new filter was cancelled.
+    /// Restores this filter in the view. Used when the scan for a newer filter is cancelled.
     pub(crate) fn restore(&self, view: &mut View, panes: &mut Panes) {
         (view.filter, view.keep, view.story) = (self.query.clone(), self.keep, self.is_story);
         panes.is_unfolded = self.is_unfolded;

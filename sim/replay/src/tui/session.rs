@@ -36,7 +36,7 @@ pub struct Session<'a> {
     inspector: Option<Inspector>,
     /// Runs slow actions in the background. If `None`, all actions are synchronous.
     worker: Option<Worker>,
-    /// The origin of the plan, if the worker can run it.
+    /// The plan's scenario and seed. `None` if the worker cannot run the plan.
     origin: Option<Origin>,
     /// The running tasks, at most one per activity. Each has the index of its run in `runs`.
     tasks: Vec<(Activity, usize, Task<Done>)>,
@@ -455,7 +455,7 @@ impl<'a> Session<'a> {
         });
     }
 
-    /// Copies the command that opens a run at its cursor.
+    /// Copies to the clipboard a shell command that opens run `index` at its selected event.
     fn copy_command(&mut self, index: usize) {
         let view = &mut self.runs[index].view;
         view.remark = Some(format!("{} --at {}", view.command, view.cursor.0));

@@ -46,8 +46,8 @@ pub trait App<'a> {
     /// Handles a key, and returns the action that the caller must perform.
     fn press(&mut self, key: Key, page: u16) -> KeyOutcome;
 
-    /// Collects the results of background work, and waits up to `timeout` for each. Returns true if
-    /// the screen may have changed.
+    /// Collects the results of background tasks, waiting up to `timeout` for each task. Returns
+    /// true if the screen may have changed.
     fn poll(&mut self, timeout: Duration) -> bool;
 
     /// Renders the screen.

@@ -1,5 +1,5 @@
-//! Lists the seeds and repros that failed previously, one per line, in a file in the `regressions`
-//! directory.
+//! Maintains a file in the `regressions` directory that lists previously failing seeds and repros,
+//! one per line.
 
 use super::failure::Failure;
 use super::repro::EXTENSION;

@@ -1,4 +1,4 @@
-//! Runs the tests that use a search strategy. Exhaustive tests share the sweep code here.
+//! Runs the tests that use a search strategy. Exhaustive tests reuse this module's sweep code.
 
 use super::failure::Failure;
 use super::repro::{ReproCheck, ReproFile, STALE_REPRO};
@@ -141,7 +141,8 @@ pub(super) struct Host<'a> {
     /// False for an exhaustive search, which finishes the current level even after a violation that
     /// the test expects.
     is_sampling: bool,
-    /// The earliest stop by task number, so that the result is the same for any number of jobs.
+    /// The stop with the lowest task number. Keeping that one makes the result independent of the
+    /// number of jobs.
     stop: Mutex<Option<(u64, Stop)>>,
     pub(super) is_found: AtomicBool,
 }
@@ -156,7 +157,8 @@ impl<'a> Host<'a> {
         self.stop.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the seed at which the expected violation stopped the search, or the test's failure.
+    /// Returns the seed of the run that had the expected violation, if any. Returns an error if the
+    /// test has failed.
     pub(super) fn result(&self) -> Result<Option<u64>, Failure> {
         let Some((_, stop)) = self.lock_stop().take() else { return Ok(None) };
         match stop {

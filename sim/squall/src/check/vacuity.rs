@@ -15,8 +15,8 @@ pub(super) fn empty_coverage(planner: &Planner<'_>, allowed: &[String]) -> Cover
     Coverage::from_intent(intent)
 }
 
-/// Prints the warnings of a set of passing runs, and returns the gaps that fail the test: those
-/// that are vacuous or denied.
+/// Checks the coverage gaps of a set of passing runs. Returns the gaps that fail the test, because
+/// they make the runs vacuous or are denied. Prints the other gaps as warnings.
 pub(super) fn check_vacuity(scenario: &str, coverage: &Coverage) -> Vec<Gap> {
     let gaps = coverage.gaps(true).into_iter().chain(coverage.warnings(true));
     let (failures, warnings): (Vec<Gap>, Vec<Gap>) = gaps.partition(Gap::is_failure);

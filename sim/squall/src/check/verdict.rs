@@ -7,8 +7,8 @@ use squall_engine::run::Ending;
 use squall_engine::scenario::Waiver;
 use squall_explore::FinishedRun;
 
-/// Fails if the run did not pass. Also fails on a warning that is denied or is not merely advisory,
-/// unless the warning's code is in `allowed`.
+/// Fails if the run did not pass, or if it has a fatal warning. A warning is fatal if it is denied
+/// or non-advisory. Warnings whose codes are in `allowed` are ignored.
 pub(super) fn check_holds(run: &FinishedRun, allowed: &[String]) -> Result<(), Failure> {
     if run.report.outcome.ending != Ending::Passed {
         return Err(Failure::from_failed_run(run));

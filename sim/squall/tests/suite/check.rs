@@ -412,7 +412,7 @@ fn strategy_keeps_its_find_as_a_regression() {
     assert!(first.contains(".json runs first from now on"), "{first}");
     let list = fs::read_to_string(dir.join("copies.txt")).expect("the list was written");
     let name = list.lines().nth(1).and_then(|line| line.split(' ').next()).expect("an entry");
-    // The repro fails before the seeds are even validated.
+    // The saved repro runs first, so the test fails before these seeds are validated.
     let second = failure_message(|| check.clone().seeds([1, 3]).holds());
     assert!(second.contains(name) && second.contains("linearizable"), "{second}");
     check.set("cluster.nodes=1").seeds(0..20).holds();

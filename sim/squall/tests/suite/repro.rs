@@ -67,8 +67,8 @@ fn variant_decides_if_the_original_run_cannot_be_repeated() {
     assert_contains(&message, &["linearizable violated", "passes, but variant 3 fails"]);
 }
 
-/// Computes the exact probability that the lower bound on the failure rate exceeds the true rate at
-/// any point in 80 runs.
+/// Computes the exact probability that the lower bound on the failure rate is ever wrong during 80
+/// runs. The bound is wrong if it exceeds the true rate.
 #[test]
 fn failure_rate_bound_holds_under_any_stopping_rule() {
     let measured = |failing, runs| FailureRate::new(Family::Fresh, failing, runs);
@@ -88,7 +88,8 @@ fn failure_rate_bound_holds_under_any_stopping_rule() {
         let risk = 1.0 - paths.iter().sum::<f64>();
         assert!((0.002..=0.04).contains(&risk), "{rate}: {risk}");
     }
-    // 11 * 0.57^10 is just below 4%, and 0.43^6 is the first power below 1%.
+    // The bound is 0.57, because 11 * 0.57^10 is just below 4%. Six passes are required, because
+    // 0.43^6 is the first power of 1 - 0.57 below 1%.
     assert_eq!(measured(10, 10).map(|it| (it.at_least, it.required_passes())), Some((0.57, 6)));
     assert_eq!((measured(0, 10), measured(1, 100), measured(11, 10)), (None, None, None));
 }

@@ -34,7 +34,8 @@ const MONOTONIC: usize = 2;
 const MICROSECONDS: usize = 4;
 const BUDGET: usize = 5;
 const CPU: usize = 6;
-/// The cost of one `clock_gettime` in nanoseconds. `READ_TIME` sums the cost not yet charged.
+/// The virtual time that one `clock_gettime` takes, in nanoseconds. `READ_TIME` accumulates this
+/// time until the tracer collects it.
 const READ_COST: usize = 7;
 const READ_TIME: usize = 8;
 /// The last value of Arm's counter that a program has read.

@@ -13,7 +13,7 @@ use std::sync::{Arc, Weak};
 const MAX_RUNS_PER_CORE: usize = 16;
 
 thread_local! {
-    /// All tracers of a thread share its core, since only one of them runs at a time.
+    /// This thread's core. All of the thread's tracers share it, since they run one at a time.
     static CLAIM: RefCell<Weak<Claim>> = const { RefCell::new(Weak::new()) };
 }
 
@@ -57,8 +57,8 @@ impl Pin {
 
 fn claim_any(allowed: &CpuSet) -> Option<Arc<Claim>> {
     let mut cores: Vec<_> = (0..CpuSet::MAX_CPU).filter(|it| allowed.is_set(*it)).collect();
-    // Start with the core that the kernel has chosen for this thread. Runs in other network
-    // namespaces cannot see each other's locks, and should still spread over the cores.
+    // Try the core that the kernel has chosen for this thread first. This spreads runs over the
+    // cores even if they are in different network namespaces and cannot see each other's locks.
     let current = cores.iter().position(|core| *core == sched_getcpu());
     cores.rotate_left(current.unwrap_or(0));
     (0..MAX_RUNS_PER_CORE).find_map(|slot| cores.iter().find_map(|core| claim(*core, slot)))

@@ -19,8 +19,8 @@ const SNAPSHOTS_MAX: usize = 48;
 const TREE_SHARE: u64 = 8;
 /// The time to copy a small node. It is also the estimate until a copy has been timed.
 const COPY_TIME_MIN: Duration = Duration::from_millis(15);
-/// At a known branch point, a snapshot is taken if repeating the requests costs this many times as
-/// much as a copy. `PATH_FACTOR` applies elsewhere.
+/// A node is snapshotted once repeating its requests costs this many times more than copying it.
+/// `BRANCH_FACTOR` applies where runs are known to diverge, and `PATH_FACTOR` elsewhere.
 const BRANCH_FACTOR: u32 = 2;
 const PATH_FACTOR: u32 = 8;
 
@@ -43,7 +43,7 @@ struct Entry {
     children: Vec<usize>,
     request: Vec<u8>,
     reply: Vec<u8>,
-    /// Whether the request kills all processes, after which a snapshot is cheap and rarely fails.
+    /// Whether the request kills all processes. A snapshot taken then is cheap and rarely fails.
     is_crash: bool,
 }
 
@@ -181,7 +181,7 @@ impl Cache {
         index
     }
 
-    /// Recreates a node in the tracer, after its requests so far were answered from the cache.
+    /// Recreates a node in the tracer. Needed if the cache has answered all of its requests so far.
     fn revive(
         &mut self,
         process: &mut Process,

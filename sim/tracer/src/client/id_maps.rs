@@ -17,7 +17,7 @@ fn can_map_all_ids() -> bool {
         && fs::read("/proc/self/setgroups").is_ok_and(|policy| policy.starts_with(b"allow"))
 }
 
-/// Describes the id mapping that a tracer with images gets, in a form suitable for a file name.
+/// Returns a file-name-safe label for the uid and gid mapping that tracers use when running images.
 pub(crate) fn describe() -> String {
     if can_map_all_ids() {
         return "all-ids".to_string();

@@ -91,7 +91,7 @@ impl Tracer {
         }
     }
 
-    /// Takes snapshots now, where that is cheaper than repeating the requests so far.
+    /// Snapshots each live node now, if that is cheaper than repeating its requests in a later run.
     pub fn expect_branches(&mut self, progress: &dyn Fn()) {
         if let Some(cache) = &mut self.cache {
             cache.save_live_nodes(&mut self.process, progress);
@@ -110,7 +110,7 @@ impl Tracer {
         self.cache.as_mut().map_or(Reuse::Exhausted, |cache| cache.end_run(&mut self.process))
     }
 
-    /// Begins another run and returns true, if the tracer has a cache and the same `settings`.
+    /// Begins another run. Returns false if the tracer has no cache, or has different `settings`.
     pub fn begin_run(&mut self, settings: &Settings) -> bool {
         let matches = |cache: &Cache| encode(settings).is_ok_and(|it| it == cache.settings);
         let has_begun = self.cache.as_ref().is_some_and(matches);

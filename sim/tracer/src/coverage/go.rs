@@ -24,7 +24,8 @@ pub(super) struct Counters {
 }
 
 struct Package {
-    /// A negative id. Counters of runtime packages use it instead of the package's position.
+    /// The negative id by which the counters of a runtime package refer to it. Other packages are
+    /// identified by their position in the registration order.
     fixed_id: i32,
     /// For each function, the index of its file and the range of its blocks within that file.
     functions: Vec<(usize, Range<usize>)>,
@@ -36,7 +37,8 @@ struct Module {
 }
 
 impl Module {
-    /// Finds the `moduledata` fields `bss` to `ecovctrs` in `words`, by searching for `noptrbss`.
+    /// Finds the `moduledata` fields from `bss` through `ecovctrs` in `words`. They are located by
+    /// searching for the known value of the field `noptrbss`.
     fn find(words: &[u64], noptrbss: u64) -> Option<Module> {
         let fields = words.windows(6).find(|it| {
             it[2] == noptrbss && it[0] < it[1] && [it[2], it[4], it[5], it[3]].is_sorted()

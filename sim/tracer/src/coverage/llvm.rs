@@ -292,8 +292,8 @@ impl Function {
         for regions in self.regions.chunk_by(|left, right| left.term == right.term) {
             let term = regions[0].term;
             let count = self.evaluate(term, counters, &mut known, 0)?;
-            // A derived count assumes that every call has returned. Each thread that is still in
-            // the function can thus add 1 to a branch that it never took.
+            // LLVM derives some counts from others, assuming that every call has returned. Each
+            // thread still in the function can thus add 1 to the count of a branch it never took.
             let has_own_counter =
                 term & 3 == COUNTER && !std::mem::replace(&mut is_used[term as usize >> 2], true);
             let excess = if has_own_counter { 0 } else { threads as i64 };

@@ -32,7 +32,8 @@ pub(crate) struct Coverage {
 struct Binary {
     /// The file's device, inode number, size and modification time.
     id: [u64; 5],
-    /// The section `.text`, which locates the binary in memory, and the readable counters.
+    /// The `.text` section header, used to locate the binary in memory, and the binary's counters.
+    /// `None` if it has no readable counters.
     counters: Option<(SectionHeader, Counters)>,
     files: Vec<CoveredFile>,
 }
@@ -116,7 +117,7 @@ impl Coverage {
         self.report
     }
 
-    /// Returns the index in `binaries` of the file at `path`, which has `name` on its node.
+    /// Returns a file's index in `binaries`. The file is at `path` on the host, `name` on its node.
     fn load(&mut self, path: &str, name: &str) -> Option<usize> {
         let file = std::fs::metadata(path).ok().filter(std::fs::Metadata::is_file)?;
         let [seconds, nanos] = [file.mtime(), file.mtime_nsec()].map(i64::cast_unsigned);
@@ -146,7 +147,7 @@ impl Coverage {
     }
 }
 
-/// Returns the link to a process's executable, and its target.
+/// Returns the path `/proc/PID/exe`, and the target of that symlink.
 fn executable(host_pid: i32) -> (String, String) {
     let link = format!("/proc/{host_pid}/exe");
     let target = std::fs::read_link(&link).unwrap_or_default();

@@ -46,7 +46,7 @@ pub(crate) enum Metadata {
 pub(crate) struct Writeback {
     pub(super) id: InodeId,
     pub(super) pages: Range<u64>,
-    /// The writeback covers the writes with lower sequence numbers than this one.
+    /// The writeback covers the writes whose sequence numbers are below `before`.
     pub(super) before: Sequence,
     /// The time by which the data has reached the disk's cache.
     pub(super) ends_at: u64,
@@ -137,7 +137,7 @@ pub(super) struct Write {
     pub(super) at: u64,
     pub(super) wall: i128,
     pub(super) offset: u64,
-    /// The data. Where a hole has been punched, it is empty and only `new_size` matters.
+    /// The written data. If a punched hole has cleared it, only `new_size` matters.
     pub(super) bytes: Vec<u8>,
     /// The size to which this part extended the file, if it did.
     pub(super) new_size: Option<u64>,

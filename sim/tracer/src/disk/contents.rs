@@ -11,7 +11,7 @@ use std::ops::Range;
 /// The coarsest granularity of Linux's file timestamps, in nanoseconds: one tick at `HZ=100`.
 const TIMESTAMP_TICK: u64 = 10_000_000;
 
-/// The state of a file that exists only in the kernel's memory.
+/// The part of a file's state that the kernel keeps only in memory.
 #[derive(Clone)]
 pub(super) struct CachedFile {
     /// The size that programs see.
@@ -64,7 +64,8 @@ impl Disk {
         }
     }
 
-    /// Whether the latest append across a block boundary is unsynced, so a power loss can tear it.
+    /// Whether the last append that crossed a block boundary is still unsynced. If so, a power loss
+    /// can tear it.
     pub(crate) fn has_append_across_blocks(&self) -> bool {
         let Some((id, page, sequence)) = self.last_crossing else { return false };
         let Some(file) = self.dirty.get(&id) else { return false };
@@ -89,7 +90,7 @@ impl Disk {
 
     pub(crate) fn punch_hole(&mut self, id: InodeId, bytes: Range<u64>) {
         let Some(file) = self.cached_file(id) else { return };
-        // ext4 first raises the size on disk to the end of the hole.
+        // Before it punches the hole, ext4 raises the file's on-disk size to the end of the hole.
         let end = bytes.end.min(file.size);
         if bytes.start <= end && end > self.image.size(id) {
             let sequence = self.take_sequence();

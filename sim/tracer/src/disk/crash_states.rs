@@ -17,7 +17,7 @@ const ATTEMPTS_PER_STATE: usize = 16;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CrashStates {
-    /// The digest of the state after a kill, which includes the changes that are still unsynced.
+    /// The digest of the state after the processes are killed. Unsynced changes survive a kill.
     pub kill: u64,
     /// The digest of each distinct state after a power loss, with the choices that lead to it.
     pub power_losses: Vec<(u64, Vec<u64>)>,

@@ -78,8 +78,8 @@ impl Disk {
         }
     }
 
-    /// Commits the journal up to the last write in `pages` that needs the journal, because it
-    /// extends the file or is the first to its block.
+    /// Commits the journal up to the last write in `pages` that changes metadata. A write does so
+    /// if it extends the file, or if it needs a new block.
     pub(super) fn commit_allocations(&mut self, id: InodeId, pages: Range<u64>, before: Sequence) {
         let (Some(inode), Some(file)) = (self.image.get(id), self.dirty.get(&id)) else { return };
         let (mut last, mut last_new_page) = (None, None);
@@ -135,8 +135,8 @@ impl Disk {
         }
     }
 
-    /// Starts the writeback of `auto_da_alloc`, which happens only if the file has data without a
-    /// block. A file that was preallocated or overwritten in place has none.
+    /// Starts the writeback that `auto_da_alloc` triggers, but only if some data is waiting for
+    /// block allocation. A file that was preallocated or overwritten in place has no such data.
     pub(super) fn flush_delayed_blocks(&mut self, id: InodeId) {
         let Some(file) = self.dirty.get(&id) else { return };
         if file.unsynced_before(ALL_PAGES, self.next).any(|write| self.is_delayed(id, write)) {
@@ -177,8 +177,8 @@ impl Disk {
         }
     }
 
-    /// Returns the size that a file is expected to have on disk. An append to a block that is
-    /// already written journals the new size at once, and no commit waits for the appended data.
+    /// Returns the size that a file is expected to have on disk. If an append lands in an existing
+    /// block, ext4 journals the new size at once, and can commit that size without the data.
     pub(super) fn expected_size(&self, id: InodeId, expected: Sequence) -> u64 {
         let writes = self.dirty[&id].unsynced_before(ALL_PAGES, self.next);
         let journaled = writes.filter(|write| {

@@ -156,7 +156,7 @@ impl Image {
         self.get(id).map_or(0, |inode| inode.size)
     }
 
-    /// Whether a page of a file has a block that has been written.
+    /// Whether the file has written data on disk for `page`.
     pub(super) fn has_page(&self, id: InodeId, page: u64) -> bool {
         self.get(id).is_some_and(|inode| inode.pages.contains_key(&page))
     }

@@ -15,7 +15,7 @@ pub(super) type Paths = BTreeMap<InodeId, String>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Losses {
-    /// The unsynced writes that changed a file, by file and then in order.
+    /// The unsynced writes that changed a file's contents, grouped by file and in write order.
     pub writes: Vec<UnsyncedWrite>,
     /// The other changes that were lost, such as `rename of /srv/wal`.
     pub others: Vec<String>,
@@ -130,8 +130,8 @@ impl Survivors {
         survivors
     }
 
-    /// Returns the byte ranges of one `write` call that survived. If the only surviving sectors are
-    /// those that the call did not change, the write counts as lost.
+    /// Returns the byte ranges of one `write` call that survived. The write counts as lost if the
+    /// only sectors that survived already held the same data.
     fn ranges_of(&self, call: &[SectorWrite]) -> Vec<Range<u64>> {
         let mut ranges: Vec<Range<u64>> = Vec::new();
         let (mut has_kept_change, mut has_loss) = (false, false);

@@ -59,7 +59,7 @@ fn now() -> Time {
 }
 
 impl Journal {
-    /// Returns the indices of an operation's successful records, oldest first.
+    /// Returns the record indices of the successful calls of the operation `name`, oldest first.
     pub(super) fn successes(&self, name: &str) -> &[usize] {
         self.successes.get(name).map_or(&[], Vec::as_slice)
     }

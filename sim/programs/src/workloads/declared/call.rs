@@ -19,7 +19,7 @@ pub(crate) type Args = Map<String, Value>;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Call {
     pub(crate) name: String,
-    /// The number by which later calls refer to the result.
+    /// The call's id. Later calls use it to refer to this call's result.
     pub(crate) id: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) model: Option<Operation>,
@@ -28,7 +28,7 @@ pub(crate) struct Call {
     /// Whether the client repeats the request after a success, as if the response were lost.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) twice: bool,
-    /// The id of the call whose effect this final read must find.
+    /// If this call is a final read, the id of the earlier call whose write it must observe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) reads_back: Option<u64>,
 }
@@ -39,7 +39,8 @@ pub(super) enum Arg {
     Value(Value),
     /// A text of this many bytes.
     Size(u32),
-    /// The result of the call `id`. If it has no result, the latest result of the operation `of`.
+    /// The result of the call `id`. If that call has no result, the latest result of the operation
+    /// named by `of` is used instead.
     Result {
         of: String,
         id: u64,

@@ -14,7 +14,8 @@ use squall::prelude::*;
 
 /// The smallest id of a final read or a recovery probe. It fits in an `i32`.
 pub(super) const FIRST_FINAL_ID: u64 = 1_000_000_000;
-/// The gap between one call's `unique` values. It exceeds every call id, so values never collide.
+/// The step between the values of a call's `unique` arguments. It exceeds every call id, so the
+/// values of different calls never collide.
 const UNIQUE_STEP: u64 = 10_000_000_000;
 /// One in this many idempotent calls is sent twice.
 const TWICE_ODDS: u64 = 4;
@@ -69,7 +70,7 @@ impl DeclaredWorkload {
         let Some(model) = &declaration.model else { return call };
         let examples = model_operations(self.workload);
         let mut kinds = (0..examples.len()).filter(|it| model_name(&examples[*it]) == *model);
-        // `txn` matches two kinds: first the read-only transaction, then the writing one.
+        // The model `txn` matches two kinds. The first is read-only, and the second writes.
         let kind = if random.below(5) == 0 { kinds.next() } else { kinds.next_back() };
         let draft = Draft { kind: kind.expect("`model` has been validated"), ..draft };
         let mut operation = draw_model_operation(self.generator.as_ref(), draft, self.keys);

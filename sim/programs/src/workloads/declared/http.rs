@@ -63,7 +63,8 @@ impl Declaration {
         names
     }
 
-    /// Returns true if requests contain the argument. A client program gets all arguments.
+    /// Returns true if this operation's requests include `argument`. Always true for an operation
+    /// without `http` or `command`, because a client program receives all arguments.
     pub(super) fn sends(&self, argument: &str) -> bool {
         !self.has_request() || self.placeholders().iter().any(|(_, name)| name == argument)
     }

@@ -31,7 +31,7 @@ pub(crate) struct DeclaredWorkload {
     declarations: Declarations,
     client: Client,
     workload: Option<Workload>,
-    /// The generator of `workload`. The default model needs none.
+    /// The operation generator for `workload`, or `None` if the run uses the default model.
     generator: Option<Generator>,
     seed: u64,
     keys: u32,

@@ -16,7 +16,8 @@ use squall::prelude::Stream;
 use std::collections::BTreeSet;
 
 impl DeclaredWorkload {
-    /// Returns a final read for each acknowledged call with `read_back` that began before the calm.
+    /// Returns the final reads: one for each call that has `read_back`, began before the calm, and
+    /// was acknowledged.
     pub(crate) fn read_backs(&self, history: &WorkloadHistory) -> Vec<Operation> {
         let journal = self.journal.borrow();
         let acknowledged = history.operations.iter().filter(|entry| entry.answer().is_some());

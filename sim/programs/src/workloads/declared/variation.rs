@@ -16,7 +16,7 @@ pub(super) const MIN_CLIENTS: u32 = 2;
 /// One in this many seeds has heavy load and no chaos. These seeds are evenly spaced, since a
 /// random choice could leave a short range of seeds without any fault.
 const HEAVY_INTERVAL: u64 = 8;
-/// The number of operations in a run with heavy load, which bounds its cost.
+/// The number of operations in a run with heavy load. This limit bounds the run's cost.
 const HEAVY_OPERATIONS: u64 = 1000;
 /// An operation with neither `model` nor `read_back` is omitted from one in this many runs.
 const OMISSION_ODDS: u64 = 3;
@@ -52,7 +52,7 @@ impl DeclaredOperations for Variation {
         let is_heavy = seed % HEAVY_INTERVAL == HEAVY_INTERVAL - 1
             && has_open_pace
             && ["faults", "workload.phases", "measures"].into_iter().all(is_open);
-        // The cost of these checks is exponential in the number of clients.
+        // Checking these consistency models takes time exponential in the number of clients.
         let needs_few_clients = match scenario.checks.consistency {
             Some(Consistency::Linearizable) => config["workload"] == "queue",
             other => other == Some(Consistency::Sequential),

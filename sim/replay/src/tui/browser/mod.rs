@@ -193,7 +193,7 @@ impl<'a> Browser<'a> {
         }
     }
 
-    /// Rereads a running sweep's directory, keeping the selection. Returns true after each read.
+    /// Rereads a running sweep's directory, keeping the selection. Returns true if a read finished.
     fn poll_sweep(&mut self) -> bool {
         if self.sweep.is_running && self.refresh.is_none() {
             let dir = self.sweep.dir.clone();

@@ -152,7 +152,8 @@ fn push_gap_lines(
         lines.extend(rows.map(|_| DiagramLine::TimeGap(event)));
     }
     let hidden = event.0.saturating_sub(before.0 + 1);
-    // Story mode and folding hide nearly all events, so placeholders would fill the screen.
+    // Omit the placeholder for hidden events in story mode and for real programs. Those views hide
+    // nearly all events, so placeholders would fill the screen.
     if hidden > 0 && view.is_filtered() && !view.story && !recording.has_programs() {
         lines.push(DiagramLine::Hidden(hidden, event));
     }
@@ -204,7 +205,7 @@ fn draw_event_row(
     }
 }
 
-/// Shortens the text of a row and the node's new role to `width`.
+/// Appends the node's new role to a row's text, and shortens the result to `width`.
 pub(super) fn fit_row(
     recording: &Recording,
     text: &str,
@@ -226,7 +227,7 @@ pub(super) fn fit_row(
     truncate_end(&format!("{input} · {notes}"), room)
 }
 
-/// Shortens a request so that the duration and the status of its response remain.
+/// Shortens a request's row to `width`, keeping the response's duration and status visible.
 fn shorten_request(text: &str, width: usize) -> String {
     let Some((request, response)) = text.split_once(" → ") else {
         return truncate_end(text, width);

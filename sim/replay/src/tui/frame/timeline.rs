@@ -66,7 +66,7 @@ fn injected_faults<'a>(scene: &RenderContext<'a>) -> impl Iterator<Item = &'a In
     scene.recording.outcome.strikes.iter().filter(move |it| it.skipped.is_none() && !is_outside(it))
 }
 
-/// Returns the start and the length of the visible time around the cursor, in nanoseconds.
+/// Returns the start and length of the time window shown around the cursor, in nanoseconds.
 fn window(scene: &RenderContext<'_>) -> (u64, u64) {
     let end = scene.recording.end_time().as_nanos();
     let now = scene.recording.event(scene.view.cursor).map_or(0, |event| event.at.as_nanos());

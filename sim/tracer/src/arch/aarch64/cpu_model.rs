@@ -60,7 +60,7 @@ pub(crate) fn describe_host() -> String {
     format!("the fixed Arm model (features {:x})", auxiliary_values()[0].1)
 }
 
-/// Ends the process with exit code 0, because the model needs nothing from the host.
+/// Ends the process with exit code 0. On Arm, the CPU model works without CPUID faulting.
 pub(crate) fn exit_if_fixed() {
     std::process::exit(0);
 }

@@ -117,7 +117,7 @@ fn decode_global_load(words: &[u32], address: u64) -> Option<(u64, u64)> {
     None
 }
 
-/// Returns the addresses of the global variables that the `code` at `start` loads.
+/// Returns the addresses of the global variables that `code` loads. `start` is the code's address.
 pub(crate) fn loaded_addresses(code: &[u8], start: u64) -> Vec<u64> {
     let words: Vec<u32> = words(code).collect();
     let load_at = |index| decode_global_load(&words[index..], start + 4 * index as u64);

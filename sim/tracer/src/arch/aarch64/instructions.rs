@@ -36,7 +36,8 @@ pub(crate) fn encode_jump(function: Range<u64>, target: u64) -> Option<Vec<u8>> 
 struct Sequence {
     /// The offsets at which execution leaves the sequence.
     exits: Vec<i64>,
-    /// Whether the code begins with the load, and a failed store jumps straight back to it.
+    /// Whether this part is a complete retry loop: it begins with the exclusive load, and a failed
+    /// store branches straight back to that load.
     is_whole_loop: bool,
 }
 

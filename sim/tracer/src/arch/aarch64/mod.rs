@@ -17,18 +17,18 @@ use frames::{PC, SP};
 pub(crate) const SYSCALL_INSTRUCTION: CodeUnit = 0xd400_0001_u32.to_le_bytes();
 pub(crate) const SECCOMP_ARCH: seccompiler::TargetArch = seccompiler::TargetArch::aarch64;
 pub(crate) const SYSCALL_COLUMN: usize = 1;
-/// A syscall's result overwrites its first argument, so the kernel restarts it with a saved copy.
-/// That copy comes from the last syscall executed, which may be one that the tracer injected.
+/// A syscall's result overwrites its first argument, so the kernel saves the argument for restarts.
+/// The saved value comes from the last syscall, even if the tracer injected that syscall.
 pub(crate) const RESTARTS_WITH_SAVED_ARGUMENT: bool = true;
 pub(crate) const ELF_MACHINE: u16 = elf::abi::EM_AARCH64;
 pub(crate) const CORE_REGISTER_SETS: [u64; 2] = [elf::abi::NT_PRFPREG, elf::abi::NT_ARM_TLS];
-/// A snapshot of a thread would lack the first argument that the kernel saves for a restart. It
-/// would also lack x7, which is hidden at a syscall-exit-stop.
+/// Snapshots are unsupported on Arm, because they would miss two values: the first argument that
+/// the kernel saves for a syscall restart, and x7, which is hidden at a syscall-exit-stop.
 pub(crate) const HAS_SNAPSHOTS: bool = false;
 pub(crate) const VECTOR_REGISTER_SET: u64 = elf::abi::NT_PRFPREG;
 pub(crate) const EPOLL_PADDING: usize = 4;
-/// The `smaps` field that counts resident pages. Redis tests for a bug in old Arm kernels, and
-/// exits unless a page is `Shared_Dirty` after a `fork`.
+/// The `smaps` field under which resident pages are reported. Redis needs `Shared_Dirty`: it tests
+/// for a bug in old Arm kernels, and exits unless a page has that state after a `fork`.
 pub(crate) const RESIDENT_PAGES_KEY: &str = "Shared_Dirty:";
 const NT_ARM_SYSTEM_CALL: u64 = 0x404;
 /// The register from which `svc` takes the syscall's number.

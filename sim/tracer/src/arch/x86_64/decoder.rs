@@ -14,7 +14,7 @@ pub(crate) fn decode_operations(code: &[u8], start: u64) -> Option<Vec<Operation
         let next = instruction.next_ip();
         match instruction.mnemonic() {
             Mnemonic::INVALID => return None,
-            // Count a landing pad as part of the next instruction, because a PLT stub starts at it.
+            // Treat `endbr64` as part of the next instruction, since a PLT stub begins with it.
             Mnemonic::Endbr64 => continue,
             _ => {}
         }
@@ -26,7 +26,7 @@ pub(crate) fn decode_operations(code: &[u8], start: u64) -> Option<Vec<Operation
     Some(operations)
 }
 
-/// Returns the addresses of the global variables that the `code` at `start` loads.
+/// Returns the addresses of the global variables that `code` loads. `start` is the code's address.
 pub(crate) fn loaded_addresses(code: &[u8], start: u64) -> Vec<u64> {
     let instructions = Decoder::with_ip(64, code, start, DecoderOptions::NONE).into_iter();
     let loads =
