@@ -55,8 +55,8 @@ impl Breaker {
         }
     }
 
-    /// Records the start of a request, moving from open to half open if the sleep period has ended.
-    /// Returns the trial that the request is part of, if any.
+    /// Records the start of a request. An open breaker becomes half open if its sleep period has
+    /// ended. Returns the current `Trial` if the breaker is half open.
     pub(super) fn record_start(&mut self, now: LocalTime) -> Option<Trial> {
         if matches!(self.state, State::Open(until) if now >= until) {
             self.state = State::HalfOpen;

@@ -67,8 +67,8 @@ impl HerdMonitor {
     }
 }
 
-/// Returns whether the cached values match the store, or `None` while a node is busy or down. Web
-/// servers may have open requests, because a reader can wait until an unused lease expires.
+/// Returns whether the cached values match the store, or `None` while a node is busy or down. Does
+/// not wait for the web servers' requests to end: a read can block until an unused lease expires.
 fn cache_matches_store(world: &dyn World<Cache>) -> Option<bool> {
     let (mut cache, mut store, mut being_written) = (None, None, Vec::new());
     for id in (0..world.size()).map(NodeId::node) {

@@ -38,7 +38,7 @@ pub struct Worker {
     /// Whether the store has reported that the session lease no longer exists.
     session_ended: bool,
     session_ids: UniqueIds,
-    /// A power of ten above the number of nodes, so that a lease id ends in its node's number.
+    /// A power of ten above the node count, so that a lease id's last digits are the node number.
     lease_multiplier: u64,
     renewals: Renewals,
     stage: WorkerStage,

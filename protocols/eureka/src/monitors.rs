@@ -61,11 +61,11 @@ fn check_self_preservation(world: Cluster<'_>, moment: Moment, evidence: &Eviden
 /// both maps are `(registry, instance)`.
 #[derive(Default)]
 struct CancellationMonitor {
-    /// The instances that have switched registries, which are not checked. Eureka keeps no record
-    /// of a cancellation, so a registration relayed by another registry can arrive after it.
+    /// The instances that have switched registries. They are exempt from the check: Eureka forgets
+    /// cancellations, so a registration that another registry relays late can undo a cancellation.
     failed_over: VecSet<NodeId>,
-    /// The version of each registration. Only the removal of the current version counts: when an
-    /// old version is removed, the current registration may still be in flight.
+    /// The version of each registration. A removal counts only if it removes the instance's current
+    /// version. After an older version is removed, the current one may still be in flight.
     registered: VecMap<(NodeId, NodeId), Dirty>,
     removed: VecMap<(NodeId, NodeId), EventId>,
 }

@@ -259,8 +259,9 @@ impl Runtime<MemberId> for RuntimeAdapter<'_, '_> {
                 self.cx.note(format_args!("considers {} down", name.node));
             }
             Notification::Rejoin(_) => {
-                // foca disconnects a renewed identity without sending `Idle`, and starts no timer.
-                // So clear `joined` to retry joining. `Active` follows if a live member is known.
+                // After renewing its identity, foca is disconnected, but sends no `Idle` and sets
+                // no timer. Clear `joined` to retry the join. `Active` follows if a live peer is
+                // known.
                 *self.joined = false;
                 self.cx.count("renewals", 1);
                 self.cx.mark("rejoined");

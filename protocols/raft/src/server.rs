@@ -93,8 +93,8 @@ impl<S: Service> Server<S> {
         }
     }
 
-    /// Returns true once the server has known a leader since it booted, and has applied again
-    /// everything that it had applied before. Until then, its state may be empty or very old.
+    /// Returns true once the server has learned of a leader since boot, and has reapplied all
+    /// entries that it had applied before the restart. Until then, its state may be empty or old.
     #[must_use]
     pub fn has_recovered(&self) -> bool {
         self.recovery_target.is_none()

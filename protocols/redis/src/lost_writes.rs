@@ -10,7 +10,7 @@ use squall::prelude::*;
 use squall::sorted::VecMap;
 use std::collections::BTreeMap;
 
-/// Tracks the acknowledged writes, and which replication history the primary has.
+/// Tracks the acknowledged writes and the primary's replication history.
 #[derive(Default)]
 pub(super) struct LostWrites {
     parents: VecMap<ReplicationId, Option<Position>>,
@@ -83,9 +83,9 @@ impl LostWrites {
         !writes.is_empty() && Some(server.history.id) != self.primary_history
     }
 
-    /// Returns, for each replication history, the offset up to which the configured primary has it.
-    /// If an unfinished failover has promoted a server, that server's writes also count as kept,
-    /// because they may still survive.
+    /// Returns, for each replication history, the offset up to which its writes are on the
+    /// configured primary. A server promoted by an unfinished failover may become the primary, so
+    /// all of its writes count as kept too.
     fn kept_offsets(&self) -> VecMap<ReplicationId, Offset> {
         let (mut kept, whole) = (VecMap::new(), Offset(u64::MAX));
         let mut next = self.primary_history.map(|id| Position { id, offset: whole });

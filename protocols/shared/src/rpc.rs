@@ -6,7 +6,7 @@
 use squall::prelude::*;
 use std::fmt::{self, Display, Formatter};
 
-/// A client picks a random server for one in this many requests.
+/// Once every this many requests, a client picks a random server.
 const REBALANCE_INTERVAL: u64 = 8;
 
 /// Returns the server of `kind` that receives a client's request with this sequence number. Clients

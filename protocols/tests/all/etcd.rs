@@ -92,7 +92,7 @@ fn lock_is_not_checked_without_workers() {
     );
 }
 
-/// Lets a worker request `count` leases, each of which has expired by the time it is granted.
+/// Makes a worker request `count` leases, and returns their ids. Each grant arrives after its TTL.
 fn request_leases(worker: &mut Harness<Etcd>, count: usize) -> Vec<u64> {
     worker.fire(Timer::Rest);
     let next_lease = |_| {

@@ -121,8 +121,8 @@ fn finds_registry_forwarding_replicated_updates() {
 
 #[test]
 fn late_registration_after_a_restart_is_no_violation() {
-    // While instance1 stops for the second time, registry2 receives its first cancellation and the
-    // registration that followed.
+    // registry2 receives instance1's first cancellation and re-registration late, while instance1
+    // is stopping for the second time.
     let restart = "faults=[{at='100s',for='53s',nodes='registry2',pause={}},\
         {at='105s',nodes='instance1',restart={down='1s'}},\
         {at='150s',for='9s',nodes='registry1',pause={}},\

@@ -10,7 +10,7 @@ use std::process::Command;
 /// The scenarios that still violate a property when their faults are removed.
 const NEEDS_NO_FAULT: [&str; 2] = ["etcd/serializable-reads", "raft/bugs/commit-index-regress"];
 
-/// Settings that remove a faulty network, or restate a bound for a run without faults.
+/// Per-scenario overrides that remove network faults, or set a bound that suits a fault-free run.
 const SETTINGS: [(&str, &str); 4] = [
     ("balancing/bugs/errors-look-healthy", "measures.error-ratio={max='25%'}"),
     ("balancing/bugs/no-slow-start", "measures.latency={p99='400ms'}"),

@@ -118,8 +118,8 @@ pub(crate) fn known_assertion_hides_no_later_one() {
     let output = project.expect(1, &format!("{sweep} {bug} --out third"));
     assert_mentions(&output, &["\"late\" is false"]);
     project.expect(1, "merge third --out merged");
-    // Each seed fails twice. Both failures count for all seeds, though only the first seed is
-    // rerun.
+    // Each seed has two failures. Only the first seed is rerun, but both failure groups must count
+    // all three seeds.
     project.expect(1, &format!("sweep compose.yaml --seeds 3 --no-shrink {bug} --out fourth"));
     let summary = read_json(&project, "fourth/summary.json");
     let groups = summary["groups"].as_array().expect("the summary has groups");

@@ -21,7 +21,7 @@ fn numbered_lines(count: usize, line: impl Fn(usize) -> String) -> String {
     (1..=count).map(|number| line(number) + "\n").collect()
 }
 
-/// Returns a Compose file with `levels` lists, each of which has `width` aliases of the previous.
+/// Returns a Compose file with `levels` YAML lists. Each has `width` aliases of the previous list.
 fn nested_aliases(first: &str, levels: usize, width: usize) -> String {
     let list =
         |level| format!("x-{level}: &a{level} [{}]", format!("*a{}, ", level - 1).repeat(width));

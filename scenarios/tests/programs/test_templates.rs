@@ -16,7 +16,7 @@ x-squall:
   chaos: { crash: { every: 2s, down: 100ms } }
 ";
 
-/// Returns a project whose image has these commands, each as its path and its script.
+/// Returns a project whose image has these commands, given as `(path, script)` pairs.
 fn harness(name: &str, commands: &[(&str, &str)]) -> Project {
     let start = format!("sleep 12; : >/tmp/signalled; {SIGNAL}; sleep 9999");
     let mut scripts = vec![("bin/start".to_string(), start)];

@@ -9,8 +9,8 @@ use squall_engine::logs::LogFilter;
 use squall_explore::sweep::StrategyKind;
 use std::time::Duration;
 
-/// Returns `sets`, plus the assignment equivalent to `--deny-warnings` if `is_denied` is true. In
-/// that form, the flag carries over to suggested commands, repros and `squall merge`.
+/// Returns `sets`, plus the `--set` equivalent of `--deny-warnings` if `is_denied` is true. Unlike
+/// the flag, an assignment carries over to suggested commands, repros and `squall merge`.
 pub(crate) fn with_denied_warnings(sets: &[String], is_denied: bool) -> Vec<String> {
     let mut sets = sets.to_vec();
     if is_denied {
@@ -162,7 +162,7 @@ pub(crate) struct SourceArgs {
     pub(crate) limit: LimitArgs,
 }
 
-/// Describes [`SourceArgs::source`] for a command that also takes the directory of a sweep.
+/// Sets the help of [`SourceArgs::source`] for a command that also takes the directory of a sweep.
 pub(crate) fn describe_source(argument: clap::Arg) -> clap::Arg {
     argument.value_name("TRACE|REPRO|NAME|FILE|DIR").help(
         "A trace file, a repro file, a scenario name or file together with --seed, or the output \

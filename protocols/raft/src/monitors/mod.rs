@@ -415,8 +415,8 @@ impl AllApplied {
         Some(AppliedProgress { server, index, event: self.changed_at.get(server) })
     }
 
-    /// Describes the gap between the lowest and the highest applied index, including busy servers.
-    /// The last witness is the event at which the lagging server last made progress.
+    /// Describes the gap between the lowest and the highest applied index, counting busy servers.
+    /// Also returns the witness events. The last of them is the lagging server's latest progress.
     fn explain_lag<P: RaftProtocol>(&self, world: Cluster<'_, P>) -> (String, Vec<EventId>) {
         let members = self.members.nodes.iter().filter_map(|id| self.progress(*id));
         let running = (0..world.size()).filter_map(|index| self.progress(NodeId::node(index)));

@@ -12,7 +12,7 @@ use std::process::Command;
 const PROGRAMS: &str = "sh cat chown chroot id ln ls mkdir rm sleep stat sync";
 const PASSWD: &str = "root:x:0:0::/root:/bin/sh\napp:x:999:999::/home/app:/bin/sh\n";
 
-/// A directory with a cache of its own, the image `image` and the scenario `it.toml`.
+/// A test directory. It holds its own cache, an image named `image`, and the scenario `it.toml`.
 struct Project(PathBuf);
 
 /// What a run of squall printed, and what its node printed.
@@ -47,7 +47,7 @@ impl Project {
         fs::read_to_string(self.0.join(name)).unwrap_or_default()
     }
 
-    /// Writes the scenario. `keys` is TOML for the program's table, and may end with other tables.
+    /// Writes the scenario. `keys` is the TOML body of the program's table. More tables may follow.
     fn configure(&self, keys: &str) {
         let header = "format = 1\n[scenario]\nprotocol = 'programs'\nduration = '10s'\n\
                       [cluster]\nnodes = 1\n[config.programs.node]";

@@ -231,7 +231,7 @@ pub(crate) fn client_declares_operations_in_its_source() {
     }
 }
 
-/// Returns a project in which a built-in client reads and writes among other operations.
+/// Returns a project that mixes a built-in client's reads and writes with other operations.
 fn with_built_in_client(client: &str, config: &str) -> Project {
     let scenario = format!(
         "format = 1

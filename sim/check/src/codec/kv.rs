@@ -79,9 +79,9 @@ fn is_read(call: &Call) -> bool {
     matches!(call.function.as_str(), "read" | "get" | "r")
 }
 
-/// Makes `""` a value distinct from nil, if the history writes `""`, reads nil and never appends.
-/// In other histories, such as Porcupine's, `""` means a missing key. Returns true if the history
-/// was changed.
+/// Makes `""` a value distinct from nil if the history has a write of `""`, a read of nil and no
+/// append. In other histories, such as Porcupine's, `""` means a missing key. Returns true if the
+/// history was changed.
 pub(crate) fn distinguish_empty_strings(setup: &mut [Call], calls: &mut [Call]) -> bool {
     let is_empty = |datum: &Datum| matches!(datum, Datum::Text(text) if text.is_empty());
     let writes_empty = |call: &Call| match (call.function.as_str(), call.value.list()) {

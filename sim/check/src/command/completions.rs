@@ -27,8 +27,9 @@ const REPEATING: [&str; 16] = [
 /// The texts that acknowledge an operation, in lower case.
 const ACKNOWLEDGEMENTS: [&str; 7] = ["", "ok", "ack", "done", "success", "stored", "written"];
 
-/// If at least this many completions of an operation differ from their argument, and they are the
-/// majority, their values count as results (such as revisions or lengths) and not as mismatches.
+/// A completion value that differs from its argument is normally an error. If at least this many
+/// differ, and they are most of an operation's completions, they are treated as results (such as
+/// revisions or lengths) instead.
 const OWN_RESULTS_MIN: usize = 3;
 
 /// Checks the completions of a history without transactions. Returns a note for each operation
@@ -122,7 +123,7 @@ fn has_other_steps(call: &Call, completion: &Datum) -> bool {
     if call.value.first_step().is_none() || !is_ok && completion.first_step().is_none() {
         return false;
     }
-    // A transaction that did not commit may list only the steps that it got to.
+    // A transaction that did not commit may omit the steps that it never reached.
     if completed.len() > invoked.len() || is_ok && completed.len() < invoked.len() {
         return true;
     }

@@ -185,7 +185,7 @@ fn infer_variant(
     let model = |name| select_model(Some(name), &case.transcript.recording);
     let own: Vec<_> = increments.iter().filter(|it| is_own_result(it)).collect();
     let Call { function, line, .. } = own[0].0;
-    // Discount one increment per key: the first one's new value can equal its argument.
+    // Leave out one increment per key, because the first increment can return its own argument.
     let keys: FixedMap<_, ()> = increments.iter().map(|it| (&it.0.key, ())).collect();
     let are_mostly_own = 2 * own.len() >= increments.len() - keys.len();
     if !is_ordered && are_mostly_own {
@@ -204,8 +204,8 @@ fn infer_variant(
         reporter.read_as += &format!(
             "\nthe results of `{function}` look like values; to ignore them, use --model {READS}"
         );
-        // One pending increment can make new values look like old ones, or the reverse. So use
-        // `other` if the history violates only `closest`.
+        // One pending increment can make results that are new values look like old values, or the
+        // reverse. So choose the model `other` if only `closest` finds a violation.
         let is_other =
             check(other)? != CheckVerdict::Violated && check(closest)? == CheckVerdict::Violated;
         return model(if is_other { other } else { closest });

@@ -1,6 +1,6 @@
 //! Implements `--initial`, either by prepending setup operations or by renaming the initial value
-//! to nil. Setup operations are used only if real time or the reads force them to come first.
-//! Otherwise a checker could order them after other operations.
+//! to nil. A checker may order setup operations after other operations. So they are used only where
+//! real-time order or the values read force them to come first.
 
 use super::CheckError;
 use crate::Process;
@@ -9,7 +9,7 @@ use crate::format::{Call, Datum, Outcome, Recording};
 use crate::internal::FixedMap;
 use crate::txn::{Transactions, Txn, TxnOp, TxnOutcome, Versions};
 
-/// Replaces a nil from the file on keys where nil now stands for the initial value.
+/// The new name for the file's own nil values, on keys whose initial value is renamed to nil.
 const ABSENT: &str = "absent";
 
 /// Returns the writes that set registers to `initial`, which is either a map from keys to values or
@@ -64,8 +64,8 @@ fn is_empty(value: &Datum) -> bool {
     *value == Datum::Nil || value.text() == Some("")
 }
 
-/// Renames each key's initial value, which `setup` writes, to nil. Nil precedes all other versions
-/// at every isolation level. On those keys, a nil in the file becomes an ordinary value.
+/// Renames each key's initial value (from `setup`) to nil, because every isolation level orders nil
+/// before all other versions. On those keys, the file's own nil values are renamed to `ABSENT`.
 pub(super) fn rebase_registers(setup: &Txn, history: &mut Transactions, versions: &mut Versions) {
     let nil = history.values.iter().position(|name| name == "nil").unwrap_or_else(|| {
         history.values.push(String::from("nil"));
@@ -113,8 +113,8 @@ pub(super) fn rebase_registers(setup: &Txn, history: &mut Transactions, versions
     }
 }
 
-/// Requires every read of a list to start with the list's initial elements. A read that does not
-/// gets an extra element that nobody appended, which the checker reports as an anomaly.
+/// Requires every read of a list to start with the list's initial elements. If a read does not,
+/// inserts an element that nobody appended into its result, so that the checker reports an anomaly.
 pub(super) fn require_initial_elements(history: &mut Transactions) {
     let marker = history.values.len() as u32;
     history.values.push(String::from("a beginning other than the initial elements"));

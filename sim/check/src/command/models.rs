@@ -356,7 +356,7 @@ fn infer_model(recording: &Recording) -> Result<&'static FileModel, CheckError> 
                  initial entries with --initial, or use --model kv if the values are strings";
             Err(FormatError::in_field(first, "f", problem).into())
         }
-        // Counters and sets both use `add` and `read`, so the results decide.
+        // Counters and sets both use `add` and `read`, so tell them apart by their results.
         [counter, set, ..] if counter.name == "counter" => {
             let is_counter = any_read_matches(false, |result| matches!(result, Datum::Number(_)))
                 || !any_read_matches(false, is_list) && has_sums(&recording.calls);

@@ -110,8 +110,8 @@ fn resolve_options(
     Ok(options)
 }
 
-/// Returns a note if an unused timestamp field contradicts the event order, and `""` otherwise.
-/// Fails instead if the file concatenates per-process logs, whose line order is meaningless.
+/// Returns a note if an unused timestamp field contradicts the event order, and `""` otherwise. The
+/// contradiction is an error if the file concatenates per-process logs: line order is then useless.
 fn describe_unused_times(transcript: &Transcript) -> Result<String, FormatError> {
     let Some(line) = transcript.unused_time_reversal else { return Ok(String::new()) };
     let problem = "a field that looks like a time decreases, but only `at` and `time` order the \

@@ -57,7 +57,8 @@ fn to_edn(script: &Script, lists: bool) -> String {
     text
 }
 
-/// Returns true if a serial order from `state` explains the reads. `sessions` keeps process order.
+/// Returns true if some serial order that starts from `state` explains the reads. If `sessions` is
+/// true, the order must preserve each process's own order.
 fn has_serial_order(script: &Script, state: &[Vec<u32>; 2], lists: bool, sessions: bool) -> bool {
     let can_run_first = |index: usize| {
         let (mut state, mut rest) = (state.clone(), script.clone());

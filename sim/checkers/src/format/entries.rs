@@ -139,7 +139,7 @@ impl Entries<'_> {
         &self.processes.names
     }
 
-    /// Returns true if the entries so far are Porcupine's, whose outputs never repeat the input.
+    /// Returns true if the entries so far are in Porcupine's format. Its outputs never echo inputs.
     pub(super) fn is_porcupine(&self) -> bool {
         self.processes.is_porcupine
     }

@@ -111,7 +111,7 @@ pub struct Transcript {
     pub may_repeat_arguments: bool,
     /// The line of the first invocation at which an unused field such as `timestamp` decreases.
     pub unused_time_reversal: Option<u64>,
-    /// The `info` entries whose value is not the argument, with the calls that they end.
+    /// The call, value and line of each `info` entry whose value differs from the call's argument.
     unknown_completions: Vec<(Call, Datum, u64)>,
 }
 
@@ -319,7 +319,7 @@ impl TranscriptBuilder {
         if let Some(invoked) = self.calls.get(call) {
             check_same_operation(invoked, &function, key.as_ref(), line)?;
         }
-        // An `info` entry orders nothing, so it may lack a time.
+        // An `info` entry does not constrain the order of operations, so it may lack a time.
         let instant = match self.entries.get(call) {
             Some([invoked, _]) if kind == EntryKind::Info => {
                 instant.or(self.entry_infos[invoked - 1].instant)
@@ -367,8 +367,8 @@ impl TranscriptBuilder {
         }
     }
 
-    /// Rejects a file in which only some entries have a time. Neither its times nor its lines give
-    /// a reliable order.
+    /// Rejects a file in which only some entries have a time. Such a file cannot be ordered
+    /// reliably, either by time or by line.
     fn check_all_timed(&self) -> Result<(), FormatError> {
         let (Some((instant, timed)), Some(line)) = (self.first_instant, self.first_untimed_line)
         else {
@@ -485,7 +485,7 @@ pub(crate) fn check_same_operation(
     key: Option<&Datum>,
     line: u64,
 ) -> Result<(), FormatError> {
-    // An entry without `f` defaults to `txn`, so it matches any name in its paired entry.
+    // A missing `f` defaults to `txn`, so let `txn` match any function in the paired entry.
     let is_unnamed =
         [function, &call.function].contains(&"txn") && call.value.first_step().is_some();
     if function != call.function && !is_unnamed {

@@ -58,7 +58,7 @@ pub(super) fn add_examples(command: clap::Command) -> clap::Command {
     command.after_help(format!("Examples:\n{lines}{rest}"))
 }
 
-/// Replaces clap's single list of subcommands by one for each group.
+/// Replaces clap's single list of subcommands with one list per group.
 pub(super) fn group_commands(root: clap::Command) -> clap::Command {
     let mut rows = Vec::new();
     for command in root.get_subcommands().filter(|it| !it.is_hide_set()) {

@@ -109,8 +109,8 @@ fn add_new_findings(findings: &mut Vec<(String, Finding)>, scenario: &str, found
     }
 }
 
-/// Returns each finding once, with the first scenario that it concerns. Sets `programs` if a
-/// scenario has real programs.
+/// Returns each distinct finding with the name of the first scenario that has it. Sets `programs`
+/// if a scenario has real programs.
 fn scenario_findings<'a>(
     catalogue: &'a Catalogue,
     args: &DoctorArgs,

@@ -125,7 +125,7 @@ fn format_explanation(
     if !explanation.ingredients.is_empty() || delays.is_none() {
         push_section_title(&mut lines, "needs", paint);
     }
-    // After a timeout, also list untried faults of real programs, whose messages are opaque.
+    // If time ran out, also list the untried faults, but only for real programs (opaque messages).
     let is_listed = |it: &&Ingredient| {
         it.without != RemovalResult::Untried
             || timed_out && opaque_messages && it.kind == IngredientKind::Fault
@@ -348,7 +348,7 @@ fn format_inevitability(explanation: &Explanation, paint: OutputStyle) -> Vec<St
     let mut lines =
         vec![format!("  of {runs} randomized after an event, the share that still fails")];
     let bars: String = moments.iter().map(sparkline_char).collect();
-    // Sampling begins at the violation, so a time limit cuts off the earliest events.
+    // Events are sampled backwards from the violation, so a time limit omits the earliest ones.
     let first = moments.first().filter(|moment| moment.event.0 > 0);
     let first = first.map_or_else(|| "the start".to_string(), |moment| moment.event.to_string());
     lines.push(format!("  {bars}  from {first} to {}", explanation.violation.event));

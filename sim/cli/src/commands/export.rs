@@ -55,8 +55,8 @@ pub(crate) fn export(
     if options.unchecked && options.format != ExportFormat::JepsenEdn {
         return Err(CliError::Usage("--unchecked applies only to --format jepsen-edn".to_string()));
     }
-    // For real programs, default to the story's focus: an outage is reported only when its time
-    // limit expires, long after its cause.
+    // For real programs, default to the story's focus event instead of the violation. An outage
+    // becomes a violation only when its time limit expires, long after its cause.
     let subject = catalogue.subject(&recording.header.plan.scenario.protocol);
     let has_programs = subject.is_some_and(|subject| subject.starts_programs());
     let at = match (options.at, recording.focus()) {

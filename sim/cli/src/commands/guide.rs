@@ -31,7 +31,7 @@ struct GuidePage {
     /// The heading under which the index lists the page.
     topic: &'static str,
     name: &'static str,
-    /// The module names of released pages that were merged into this page.
+    /// The module names of pages from earlier releases that are now part of this page.
     aliases: &'static [&'static str],
     /// A one-line summary.
     about: &'static str,

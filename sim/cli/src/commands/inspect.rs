@@ -150,8 +150,8 @@ fn pass_through(inspection: Inspection, console: &mut Console<'_>) -> Result<Exi
     }
 }
 
-/// Returns the target if `--at` determines it without a recording. A run that hangs cannot be
-/// recorded, but the moments before the hang can be inspected.
+/// Returns the target without recording the run, if `--at` is enough to determine it. This lets a
+/// user inspect the moments before a hang, although a run that hangs cannot be recorded.
 fn find_unrecorded_target<'a>(
     catalogue: &'a Catalogue,
     options: &InspectArgs,

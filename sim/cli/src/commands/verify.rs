@@ -307,7 +307,7 @@ impl Case<'_> {
         Ok(exit)
     }
 
-    /// Names the repro's programs if none has changed, since the user may have forgotten to build.
+    /// If none of the repro's programs has changed, lists them and reminds the user to rebuild.
     fn note_unchanged_programs(&self, console: &mut Console<'_>) -> Result<(), CliError> {
         let commands = self.executor.subject().commands(&self.repro.plan);
         if !commands.is_empty() && commands.iter().all(|it| it.changed_files.is_empty()) {

@@ -136,7 +136,7 @@ fn build_planner<'a>(
     })
 }
 
-/// Returns the path of a key that is given without its table, if only one table has that key.
+/// Expands a bare key to `TABLE.KEY`, if exactly one table of the scenario schema has that key.
 pub(crate) fn find_scenario_key(key: &str) -> Option<String> {
     let root = schema::schema::<serde_json::Value>().to_value();
     let tables = root["properties"].as_object().filter(|tables| !tables.contains_key(key))?;
@@ -191,7 +191,7 @@ pub(crate) fn load_scenarios(
         .collect()
 }
 
-/// Translates a Compose project, and warns about what the scenario does differently.
+/// Translates a Compose project into a scenario, and warns where the two behave differently.
 fn load_compose_project(
     catalogue: &Catalogue,
     path: &str,
@@ -220,7 +220,7 @@ fn load_compose_project(
 
 /// Returns true if the project is an Antithesis harness. Errors are left for planning to report.
 fn is_harness(catalogue: &Catalogue, document: &Document) -> bool {
-    // Clear `chaos`, whose overrides in `x-squall` may be valid only with a harness's defaults.
+    // Clear `chaos`: its overrides in `x-squall` may be invalid without the harness defaults.
     let mut document = document.clone();
     let subject = document.set("chaos={}").and_then(|()| find_subject(catalogue, &document));
     let typed = subject.and_then(|subject| subject.typed(&document));

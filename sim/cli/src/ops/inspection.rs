@@ -1,4 +1,4 @@
-//! The defaults of an inspection, which `inspect`, the replay and `run` share.
+//! Defaults for inspections, shared by `squall inspect`, `squall replay` and `squall run`.
 
 use crate::output::formatting::format_duration;
 use squall_engine::inspection::Inspection;

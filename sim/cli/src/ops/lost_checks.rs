@@ -1,4 +1,5 @@
-//! Detects that the current build lacks the check that a repro failed. A pass then proves no fix.
+//! Detects when the check that failed in a repro is missing from the current build. In that case, a
+//! passing run does not prove that the bug is fixed.
 
 use crate::ops::repro_file::regenerate_plan;
 use crate::ops::test_harness::{EXEC_SCENARIO, Harness};
@@ -16,7 +17,7 @@ pub(crate) fn record_failed_test(plan: &mut Plan, name: &str) {
     plan.config["host"][FAILED_TEST_KEY] = name.into();
 }
 
-/// Says which check of a repro the current build lacks, if any.
+/// If the check that failed in `repro` is missing from the current build, describes that check.
 pub(crate) fn find(executor: &mut Executor<'_>, repro: &Repro) -> Option<String> {
     find_lost_detector(executor, repro).or_else(|| find_lost_test(executor, repro))
 }

@@ -17,7 +17,7 @@ pub(crate) struct Measurement<'a> {
     pub(crate) earlier_runs: u64,
     pub(crate) stop: &'a dyn Fn() -> bool,
     pub(crate) handler_timeout: Duration,
-    /// The command's result, which a hanging variant must not change.
+    /// The command's exit status. The process exits with this status even if a variant hangs.
     pub(crate) exit: Exit,
 }
 
@@ -46,7 +46,7 @@ impl Measurement<'_> {
             console.show_progress("");
             store_measurement(path, &repro)?;
         }
-        // Real programs often need a longer measurement, which must use the build that still fails.
+        // Real programs often need a longer measurement. It must be made before the bug is fixed.
         if verify::needs_measuring(&repro) && subject.starts_programs() {
             let command = format_measure_command(path, console);
             console.eprint_line(&format!("to verify a fix later, run this before it: {command}"));

@@ -47,7 +47,7 @@ impl<'a> ReplayBackend<'a> {
         load_run(self.catalogue, &source, &mut console).map_err(CliError::into_message)
     }
 
-    /// Reads the trace beside a repro, unless it is that of another plan.
+    /// Reads the trace file next to a repro. Returns `None` if the trace has a different plan.
     fn load_trace(&self, repro: &Path) -> Option<LoadedRun<'a>> {
         let trace = repro.with_extension("trace").display().to_string();
         let mut run = self.load_file(&trace, &mut Vec::new()).ok()?;

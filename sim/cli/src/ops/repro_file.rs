@@ -156,8 +156,8 @@ pub(crate) struct Substitute {
     pub(crate) is_shrunk: bool,
 }
 
-/// If `outcome` shows that the repro is stale, returns the failing run that `squall run` reports
-/// for it, and warns that it is used instead.
+/// If `outcome` shows that the repro is stale, returns a failing run to use instead, and prints a
+/// warning. `squall run` reports the same run for this repro.
 pub(crate) fn find_substitute(
     executor: &mut Executor<'_>,
     (path, repro): (&str, &StoredRepro),

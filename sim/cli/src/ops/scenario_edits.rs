@@ -1,4 +1,4 @@
-//! Applies a fix in a scenario or Compose file to a repro that was recorded from that file.
+//! Updates a repro with a fix that was later made in the repro's scenario or Compose file.
 
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
@@ -11,7 +11,8 @@ use squall_explore::shrink::diff_settings;
 use std::path::Path;
 
 /// Copies changed program settings from the scenario file into the repro, and adds a note. If the
-/// test itself has changed too, only adds a note, because the stored failure rate would not apply.
+/// test (faults, load or checks) has changed too, only adds a note, because the stored failure rate
+/// would not apply.
 pub(crate) fn apply(
     catalogue: &Catalogue,
     subject: &dyn Subject,
@@ -47,8 +48,8 @@ pub(crate) fn apply(
     }
 }
 
-/// Returns a plan without the system under test. `limits` and `fail_on` belong to the test, since
-/// they select delays and checks.
+/// Returns `plan` without the settings that describe the system under test. Keeps each program's
+/// `limits` and `fail_on`, which are part of the test because they select delays and checks.
 fn test_of(plan: &Plan) -> Plan {
     let mut plan = plan.clone();
     plan.config["checksums"] = Value::Null;

@@ -32,7 +32,7 @@ pub(crate) fn run_with_time_series(
     value
 }
 
-/// Adds the field `crashes` if there are `losses`, that is, a real program that writes crashed.
+/// Adds the field `crashes` if `losses` is `Some`, meaning that a program with disk writes crashed.
 pub(crate) fn with_crashes(mut object: Value, losses: Option<CrashLosses>) -> Value {
     if let Some(losses) = losses {
         object["crashes"] = json!(losses);

@@ -68,8 +68,8 @@ pub(crate) fn format_rows(
     lines
 }
 
-/// Returns the gaps to print. If `reports_failure` is true, these are only denied gaps and the
-/// warnings that the runs raised. Failing runs end early, so gaps in their coverage are expected.
+/// Returns the gaps to print. If `reports_failure` is true, returns only denied gaps and the runs'
+/// own warnings. Other gaps are expected in that case, because failing runs end early.
 pub(crate) fn select_gaps(tally: &Tally, mut gaps: Vec<Gap>, reports_failure: bool) -> Vec<Gap> {
     if reports_failure {
         gaps.retain(|gap| gap.is_denied && !gap.is_run_warning);

@@ -146,7 +146,7 @@ fn format_last_lines(
     std::iter::once(heading).chain(lines).chain([String::new()]).collect()
 }
 
-/// Formats the row of the most frequent errors that clients got, one on a line.
+/// Formats the report's `errors` row: the clients' most frequent errors, one per line.
 pub(crate) fn format_client_errors(errors: &ErrorCounts, paint: OutputStyle) -> Vec<String> {
     const MAX_ERRORS: usize = 4;
     let width = paint.max_width().saturating_sub(LABEL_WIDTH + 2);
@@ -478,9 +478,9 @@ fn history_properties(input: &VerdictInput<'_>) -> Vec<(&'static str, String)> {
     order.into_iter().chain(isolation).collect()
 }
 
-/// Says how often a node of real programs lost data when it crashed. The count differs from that of
-/// the crash faults: one fault can hit several nodes or none, other faults also kill programs, and
-/// runs in which no program writes are left out.
+/// Formats how many crashes of real programs lost data. The total can differ from the number of
+/// crash faults, for three reasons. One fault can hit several nodes or none. Other faults also kill
+/// programs. Runs in which no program writes are not counted.
 pub(crate) fn crash_items(losses: Option<CrashLosses>) -> Vec<String> {
     let Some(losses) = losses else { return Vec::new() };
     let total = format_count(losses.total, "node crash");

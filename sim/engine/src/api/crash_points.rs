@@ -55,7 +55,7 @@ pub struct CrashPoint {
 pub struct CrashStates {
     /// The digest of the state after a kill.
     pub kill: u64,
-    /// The digest of each state after a power loss, with the fault's `outcome` that leads to it.
+    /// One entry per power loss: the resulting state's digest, and the fault's `outcome` for it.
     pub power_losses: Vec<(u64, Vec<u64>)>,
     /// Whether `power_losses` is only a sample.
     pub is_sampled: bool,

@@ -110,8 +110,8 @@ pub enum EventKind {
     Operate,
 }
 
-/// The prefix of the note on a send event whose message the plan delays. Traces use this note as
-/// their marker too, because [`Event`] cannot gain a field.
+/// The prefix of the note that a send event gets if the plan delays its message. Delayed messages
+/// in a trace are recognised by this prefix, because [`Event`] cannot gain a field.
 pub(crate) const DELAY_NOTE: &str = "network delays ";
 
 impl Event {

@@ -50,7 +50,7 @@ pub struct InspectionRequest {
     /// The nodes to inspect. By default, a dump has all nodes, and a command runs on the node of
     /// the event.
     pub nodes: Vec<NodeId>,
-    /// What to do there.
+    /// What to do with the nodes once the run has stopped.
     pub action: InspectionAction,
 }
 
@@ -74,7 +74,7 @@ pub struct Inspection {
     pub event: EventId,
     /// The time at which the run stopped.
     pub at: Time,
-    /// The digest of the events up to there.
+    /// The digest of the run's events up to the stop.
     pub digest: Digest,
     /// For people: the report of a dump, or what the node's programs printed during a command.
     pub lines: Vec<String>,

@@ -23,8 +23,8 @@ pub enum FaultPhase {
     Begin,
     /// The fault is over.
     End,
-    /// The run is over while the fault is active. The machine changes nothing, and only sets
-    /// [`MachineOutput::no_effect`].
+    /// The run ended while the fault was still active. The machine must not change its state, and
+    /// may only set [`MachineOutput::no_effect`].
     Unfinished,
 }
 
@@ -60,8 +60,8 @@ pub enum MachineInput<M> {
         /// The seed for all random choices about the crash.
         seed: u64,
     },
-    /// The node crashed, and its disk can end up in any possible state. In contrast, a `Crash` with
-    /// [`Unsynced::Random`] gives only the states that crash faults with `revision = 0` can leave.
+    /// The node crashed, and its disk can end up in any possible state. A `Crash` with
+    /// [`Unsynced::Random`] is narrower: it leaves only the states of `revision = 0` crash faults.
     RandomCrash {
         /// The choices that select a power loss, if the fault has them.
         outcome: Option<Vec<u64>>,

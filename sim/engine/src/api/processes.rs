@@ -7,8 +7,9 @@ use squall_check::Model;
 
 type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
 
-/// The class of operations that even a healthy cluster may refuse. The recovery check ignores it if
-/// the history has other classes. Otherwise the check sends probes before it reports an outage.
+/// The class of operations that even a healthy cluster may refuse. The recovery check ignores this
+/// class if the history has other classes. If this is the only class, the check sends probes before
+/// it reports an outage.
 #[doc(hidden)]
 pub const REFUSABLE_CLASS: &str = "operation";
 

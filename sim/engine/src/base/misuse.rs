@@ -19,8 +19,8 @@ pub enum Blame {
     Planner,
 }
 
-/// The unwind payload for an undeclared mark or measure. The kernel detects these after the handler
-/// has returned, so an ordinary panic would point at squall's code.
+/// The unwind payload for an undeclared mark or measure. An ordinary panic would report a location
+/// in squall's code, because the kernel detects the mistake after the handler has returned.
 pub(crate) struct Undeclared(pub(crate) String);
 
 impl Undeclared {

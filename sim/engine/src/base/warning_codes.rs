@@ -16,7 +16,7 @@ pub enum Severity {
     Warning,
     /// Only files of earlier releases contain the warning.
     Retired,
-    /// Like `Retired`, for a note on what a run has not checked. Reports omit notes.
+    /// Like `Retired`, for former notes about what a run did not check. Reports omit these notes.
     RetiredNote,
 }
 

@@ -331,8 +331,8 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
     }
 
     /// Returns true if applying `step` now would overwrite a unique value that other steps still
-    /// have to read, or if `step` is a pending write that nothing can observe. `readers` caches up
-    /// to two unapplied readers of the current value, so that `config` is scanned only once.
+    /// have to read. Also true if `step` is a pending write that nothing can observe. `readers`
+    /// caches up to two unapplied reads of the current value, to avoid rescanning `config`.
     fn should_prune_write(
         &self,
         config: &Configuration<B>,
@@ -346,8 +346,8 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
         }
         let steps = &self.partition.steps;
         if steps[step as usize].returned == NEVER && values.is_never_read(written) {
-            // If no step reads the value of a pending write, only an open step that depends on the
-            // value without returning it can observe the write.
+            // No step returns this pending write's value. Only an open step that depends on the
+            // value without returning it, such as a failed compare-and-swap, can observe the write.
             let is_waiting = |&other: &u32| {
                 values.is_unknown_read(other)
                     && !config.applied_open.contains(steps[other as usize].bit)

@@ -1,4 +1,4 @@
-//! Finds acknowledged writes that were lost or never read back, which convergence alone allows.
+//! Finds acknowledged writes that were lost or never read back. A convergence check misses these.
 
 use crate::checkers::erased_history::{ErasedHistory, ModelHistory};
 use crate::hashing::FixedMap;
@@ -8,7 +8,7 @@ use crate::model::{Access, Model};
 /// The history indices of acknowledged writes that no read confirms once all writes have stopped.
 #[derive(Debug, Default)]
 pub struct UnconfirmedWrites {
-    /// For each partition, its last write if no read followed it. In history order.
+    /// The last write of each partition, if no read followed it. Sorted in history order.
     pub unread: Vec<usize>,
     /// A write and a later read, where the read returned a value from before the write.
     pub lost: Option<(usize, usize)>,
@@ -69,7 +69,8 @@ mod tests {
     use crate::history::{Completion, Operation, Process};
     use crate::models::{Register, RegisterAnswer, RegisterOp};
 
-    /// Writes 1 during `first` and 2 from 5 to 6, and reads `value` from 9 to 10.
+    /// Checks a history of three calls: write 1 during `first`, write 2 at times 5 to 6, and a read
+    /// that returns `value` at times 9 to 10.
     fn find(first: (u64, u64), value: u64, settled: u64) -> (Vec<usize>, Option<(usize, usize)>) {
         let calls = [
             (first, RegisterOp::Write(1), RegisterAnswer::Ok),

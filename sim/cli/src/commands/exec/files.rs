@@ -1,4 +1,4 @@
-//! The host files of `squall exec`: the program, the repros and the outputs that were asked for.
+//! The files that `squall exec` uses on the host: the program, the repros and requested outputs.
 
 use crate::host::console::Console;
 use crate::host::exit::CliError;
@@ -32,8 +32,8 @@ pub(super) fn locate(program: &str, console: &Console<'_>) -> Result<PathBuf, Cl
     found.ok_or_else(|| CliError::Usage(format!("there is no program {program}")))
 }
 
-/// The directory with the repros of one working directory. By default it is in the user's cache,
-/// because a new file in the working directory can change a run.
+/// The directory that stores the repros for one working directory. The default is in the user's
+/// cache, because adding a file to the working directory can change a run.
 pub(super) struct Store {
     directory: PathBuf,
     /// The copy of a temporary test binary, which is removed unless a repro needs it.
@@ -57,7 +57,7 @@ impl Store {
         Ok(Store { directory, program: None, outputs: Vec::new() })
     }
 
-    /// Returns a path of `program` that outlasts `go test`, which deletes its build directory.
+    /// Returns a lasting path for `program`. Copies it if `go test` would delete it on exit.
     pub(super) fn preserve(&mut self, program: PathBuf) -> Result<PathBuf, CliError> {
         if !program.iter().any(|part| part.to_string_lossy().starts_with("go-build")) {
             return Ok(program);

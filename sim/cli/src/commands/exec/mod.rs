@@ -162,7 +162,7 @@ pub(crate) fn exec(
     }
 }
 
-/// Returns a unit for each test, or none if the command must run as a whole.
+/// Returns one `Unit` per test, or an empty list if the command must run as a whole.
 fn list_tests<'a>(
     harness: Harness,
     command: &[String],
@@ -181,8 +181,8 @@ fn list_tests<'a>(
     names.iter().map(|name| Unit::new(template, name, &harness.select(command, name))).collect()
 }
 
-/// Returns each failure with the number of runs of its unit. A failure of the whole command is
-/// left out if the same test also fails on its own.
+/// Returns each failure, paired with its `Unit`'s run count. If a test fails both alone and as part
+/// of the whole command, only the failure from running it alone is listed.
 fn list_failures<'a>(whole: &Unit<'a>, tests: &[Unit<'a>]) -> Vec<(Failure, u64)> {
     let mut all: Vec<(Failure, u64)> = Vec::new();
     for unit in tests.iter().chain([whole]) {
@@ -193,8 +193,8 @@ fn list_failures<'a>(whole: &Unit<'a>, tests: &[Unit<'a>]) -> Vec<(Failure, u64)
     all
 }
 
-/// Prints the output of the whole binary's run, then one failing run for each other failing test. A
-/// test can therefore have several results, as with `go test -count`.
+/// Prints the output of the run of the whole binary. Then, for each other failing test, prints the
+/// output of one failing run. A test can thus have several results, as with `go test -count`.
 fn print_json_outputs(
     whole: &Trial,
     failures: &[(Failure, u64)],

@@ -207,8 +207,8 @@ impl<'a> Runner<'a> {
         error.into_inner().map_or(Ok(()), Err)
     }
 
-    /// Returns the repro of a failed run, and a flag that is false if a rerun in a new tracer gave
-    /// a different result.
+    /// Returns the repro of a failed run, and whether the run is repeatable. It counts as
+    /// repeatable unless a rerun in a new tracer gave a different result.
     pub(super) fn record_repro(&mut self, trial: &Trial) -> (Repro, bool) {
         let (plan, origin) = (&trial.plan, &trial.origin);
         if trial.has_verdict() {

@@ -45,7 +45,7 @@ impl<'a> Template<'a> {
             r#"scenario = { protocol = "programs", duration = "1ms", calm = "0s" }"#.to_string(),
             "cluster = { nodes = 1, clients = 0 }".to_string(),
             format!("clocks.start = \"{START_DATE}\""),
-            // Only the exit code counts, so that a report of a race does not cut the output short.
+            // Check only the exit code. Otherwise a data race report would end the run mid-output.
             r#"checks.always = ["drivers"]"#.to_string(),
             "\n[config.programs.node]".to_string(),
             format!("working_dir = {}", quote(&directory)),
@@ -114,8 +114,8 @@ fn format_environment(
         };
     }
     names.retain(|name| !stored.contains_key(name) && !DROPPED_VARIABLES.contains(&&**name));
-    // Store the length of each value as padding. The size of the environment shifts a program's
-    // stack and heap, which changes when it collects garbage.
+    // In place of each value, store padding of the same length, so that a replay's environment has
+    // the same size. That size shifts a program's stack and heap, which changes when its GC runs.
     let with_padding =
         |name: &String| Some(format!("{name}={}", "x".repeat((console.environment)(name)?.len())));
     let inherited: Vec<String> = names.iter().filter_map(with_padding).collect();

@@ -1,4 +1,4 @@
-//! Chooses which hang to report when runs are parallel: the first that a serial run would reach.
+//! Chooses the hang to report among parallel runs: the one that serial execution would hit first.
 
 use squall_explore::watchdog::HangReport;
 use std::collections::BTreeMap;

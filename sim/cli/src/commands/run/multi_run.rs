@@ -243,7 +243,7 @@ fn run_in_parallel(
 
 /// Prints the lines that are ready. If the next run has hung, reports that and ends the process.
 fn print_results(printer: &mut ResultPrinter, host: &RunHost<'_>, console: &mut Console<'_>) {
-    // Check for a hang before printing: by then, all earlier runs have sent their lines.
+    // Look for a hang before printing. If one is returned, all earlier lines are already queued.
     let hang = lock(&host.hangs).settled_report();
     printer.print_pending(console);
     if let Some(report) = hang {
@@ -251,7 +251,7 @@ fn print_results(printer: &mut ResultPrinter, host: &RunHost<'_>, console: &mut 
     }
 }
 
-/// A panic on a thread of the sweep is reported by the sweep, so poisoning is ignored.
+/// Ignores poisoning, because the sweep itself reports panics on its threads.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -371,7 +371,7 @@ impl SweepEnvironment for RunHost<'_> {
     }
 
     fn ended(&self, task: Task, run: &FinishedRun) {
-        // A handler may return after its timeout. Still print nothing from the hung run onwards.
+        // A hung handler may eventually return. Even then, print neither its run nor later runs.
         if lock(&self.hangs).first_task().is_some_and(|first| first <= task.number) {
             return;
         }

@@ -1,4 +1,4 @@
-//! Reads the events of a finished run again, for the verdict and for `--pin`.
+//! Replays a finished run's events, which are needed to print the verdict and for `--pin`.
 
 use crate::output::program_logs::ProgramLogs;
 use squall_engine::run::Ending;

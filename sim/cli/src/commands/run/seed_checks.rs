@@ -11,8 +11,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The determinism checks of one scenario's seeds. Checking stops at the lowest seed that has
-/// a problem, in whichever order the seeds finish.
+/// The determinism checks of one scenario's seeds. Only the lowest seed with a problem is reported,
+/// regardless of the order in which seeds finish. Higher seeds are skipped once it is found.
 #[derive(Default)]
 pub(super) struct SeedChecks {
     checked: AtomicU64,

@@ -113,7 +113,8 @@ impl<'a> StaleRepro<'a> {
         }
     }
 
-    /// Returns a warning for each part of the plan that no longer occurs, even with more time.
+    /// Returns a warning for each part of the plan that the run no longer exercises, even when it
+    /// is given more time.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         let messages = self.reruns.unexercised.iter();
         messages.map(|message| format!("no longer tests what it recorded: {message}"))

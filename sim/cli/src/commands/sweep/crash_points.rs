@@ -1,4 +1,4 @@
-//! The nodes that `--crash-points` selects for the exhaustive search, and its table of results.
+//! Implements `--crash-points`: selects the nodes to crash, and formats the table of results.
 
 use super::SweepSettings;
 use super::args::SweepArgs;

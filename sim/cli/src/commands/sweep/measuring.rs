@@ -1,4 +1,4 @@
-//! Measures the variants of a sweep's new failures, in the time that shrinking has left.
+//! Measures the failure rate of each new repro's variants, in the time left after shrinking.
 
 use super::host::SweepHost;
 use super::shrinking::ShrinkMode;
@@ -11,7 +11,7 @@ use squall_explore::RunVerdict;
 use squall_explore::sweep::{Finding, Summary, SweepEnvironment, SweepStatus};
 use std::time::Duration;
 
-/// A failure's measuring budget grows with its share of the sweep's runs, up to this many runs.
+/// The cap on the sweep's runs per failure, from which each failure's measuring budget is derived.
 const EARLIER_RUNS_MAX: u64 = 2_000;
 /// The estimated number of runs needed to shrink one failure. A sweep does not count these runs.
 const SHRINKING_RUNS: u64 = 50;

@@ -215,8 +215,8 @@ fn sweep_params(options: &SweepArgs, settings: &SweepSettings) -> SweepParams {
     }
 }
 
-/// Runs all seeds, displaying progress and periodically saving the summary. Also returns the
-/// results of `--crash-points` and the code coverage, whose files it writes.
+/// Runs all seeds, displaying progress and periodically saving the summary. Writes the code
+/// coverage files. Returns the progress, the results of `--crash-points` and the code coverage.
 fn run_with_progress(
     sweep: &Sweep<'_>,
     search: Search<'_>,

@@ -165,7 +165,7 @@ pub(super) fn warn_about_earlier_repros(
 ) -> Result<(), CliError> {
     let is_earlier_repro = |name: &String| {
         let Some(stem) = name.strip_suffix(repro_file::EXTENSION) else { return false };
-        // The other files of a group have its stem followed by `+` and a suffix.
+        // A group's other files are named `STEM+SUFFIX`, where `STEM` is the group's stem.
         let is_own = |group: &Finding| format!("{stem}+").starts_with(&format!("{}+", group.stem));
         stem.contains('+') && !groups.iter().any(is_own) && dir.read_repro(stem).is_ok()
     };

@@ -121,7 +121,7 @@ impl Table {
     }
 }
 
-/// Protects text such as the `${name}` of a script from squall's placeholders.
+/// Escapes text that squall would expand as a placeholder, such as `${name}` in a script.
 fn escape(text: &str) -> String {
     let replace =
         |text: String, rest: &&str| text.replace(&format!("{{{rest}"), &format!("{{brace}}{rest}"));

@@ -8,7 +8,7 @@ use super::yaml::{self, Node, Value};
 use crate::host::exit::CliError;
 use std::path::{Path, PathBuf};
 
-/// The names that Compose finds by itself. Only these files have an override file.
+/// The file names that Compose looks for by default. Override files apply only to these.
 const DEFAULT_FILES: [&str; 4] =
     ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 const OVERRIDE_FILES: [&str; 4] = [
@@ -74,7 +74,7 @@ struct Loader<'a> {
     expansion: Expansion,
 }
 
-/// A YAML document whose services may still extend others.
+/// A YAML document in which the services' `extends` keys are not yet resolved.
 #[derive(Clone, Copy)]
 struct Scope<'a> {
     root: &'a Node,

@@ -85,7 +85,7 @@ pub(super) fn normalize_service(service: &mut Node, base: PathBase<'_>) -> Resul
     Ok(())
 }
 
-/// Replaces a string by a mapping that has it under `key`.
+/// If `node` is a string, replaces it with the mapping `{key: string}`.
 pub(super) fn expand_text(node: &mut Node, key: &str) {
     if let Value::Text(text) = &node.value {
         node.value = node.with_text(text).under(key).value;
@@ -97,7 +97,7 @@ fn items_of(node: &mut Node) -> Result<&mut [Node], CliError> {
     Ok(if let Value::List(items) = &mut node.value { items } else { &mut [] })
 }
 
-/// Of several entries with the same key, the mapping gets the last value.
+/// Replaces `node` with a mapping of `entries`. If a key is repeated, its last value wins.
 fn replace_by_map(node: &mut Node, entries: Vec<(String, Node)>) {
     node.value = Value::Map(Vec::new());
     node.extend(entries, &|_, old, new| *old = new);
@@ -172,7 +172,7 @@ pub(super) fn merge(base: &mut Node, other: Node, key: &str) {
     }
 }
 
-/// Returns a list item's identity, such as a volume's target, by which overrides are matched.
+/// Returns the text that matches a list item with its override, such as a volume's target.
 fn identify<'n>(item: &'n Node, key: &str) -> Option<&'n str> {
     let node = match key {
         "volumes" | "configs" | "secrets" => item.get("target").or(item.get("source"))?,

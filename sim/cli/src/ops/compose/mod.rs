@@ -155,7 +155,7 @@ fn default_scenario(
     }
     let mut scenario = Node::new(&start, Value::Map(Vec::new()));
     parts.into_iter().for_each(|part| overlay(&mut scenario, part));
-    // With declared operations, each run draws its number of clients, so remove the default.
+    // Remove the default client count if operations are declared: each run then draws its own.
     if let Some(config) = overrides.and_then(|it| it.get("config"))
         && config.get("operations").or(config.get("operations_from")).is_some()
         && let Some(cluster) = scenario.get_mut("cluster")

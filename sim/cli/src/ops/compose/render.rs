@@ -4,7 +4,7 @@ use super::source::Location;
 use super::yaml::{Node, Value};
 use crate::output::toml::quote;
 
-/// The tables of a program that are written with one dotted key for each entry.
+/// The tables under a program that are written as dotted keys, such as `environment.NAME = ...`.
 const DOTTED_TABLES: [&str; 4] = ["environment", "copy", "mounts", "files"];
 
 #[derive(Debug, Default)]

@@ -136,8 +136,8 @@ pub(super) fn read(
     Ok(Some(service))
 }
 
-/// Rejects keys that resemble a known key. Compose refuses all unknown keys, but here the others
-/// only get a warning, because they may come from a later version of Compose.
+/// Rejects unknown keys that resemble a known key. Other unknown keys only get a warning, because
+/// they may come from a later version of Compose. Compose itself rejects all unknown keys.
 fn reject_misspelled_keys(fields: &Fields) -> Result<(), CliError> {
     for (key, node) in &fields.entries {
         if let Some(known) = closest_match(key, TRANSLATED_KEYS.split(' '))

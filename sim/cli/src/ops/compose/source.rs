@@ -42,7 +42,7 @@ impl fmt::Display for Location {
 pub(super) struct Expansion(Cell<usize>);
 
 impl Expansion {
-    /// Adds a copy made at `at`. `references` is a plural noun for its cause, used in the error.
+    /// Counts `bytes` copied at `at`. `references` is the plural noun that the error message uses.
     pub(super) fn add(
         &self,
         bytes: usize,

@@ -186,7 +186,7 @@ fn read_volume(node: Node, path: &str, project: &mut Project<'_>) -> Result<Moun
         }
         ("bind", Some(path)) => {
             remarks.note(&at, format!("{path} does not exist, so {target} starts empty"));
-            // Volume names allow no slash. Colons cannot clash, since Compose names have none.
+            // Volume names cannot have `/`, so use `:`. No Compose name has `:`, so none can clash.
             Source::Volume(Some(format!("bind:{}", path.replace('/', ":"))))
         }
         ("volume", name) => Source::Volume(name),
@@ -207,7 +207,7 @@ fn read_volume(node: Node, path: &str, project: &mut Project<'_>) -> Result<Moun
     Ok(Mount { is_persistent, is_read_only, ..Mount::new(at, source, &target) })
 }
 
-/// Reads an entry of `configs` or `secrets`, which `key` names.
+/// Reads an entry of `configs` or `secrets`. `key` says which of the two.
 fn read_config(
     node: Node,
     key: &str,
@@ -237,7 +237,7 @@ fn read_config(
             .at
             .error(format!("`{name}` needs `file`, `content` or `environment`")));
     };
-    // Compose mounts a file read-only, but copies other contents into the container.
+    // Compose mounts a `file` read-only, but copies `content` or `environment` into the container.
     let is_read_only = matches!(source, Source::Host(_));
     Ok(Mount { is_read_only, ..Mount::new(at, source, &target) })
 }

@@ -72,8 +72,8 @@ pub(crate) fn intercept(value: Value, f: &mut fmt::Formatter<'_>) -> Option<fmt:
     None
 }
 
-/// Returns true if the value being formatted is for display to people. A true result is counted, so
-/// that the kernel knows to format the plain text as well.
+/// Returns true if the value being formatted is for display to people. Counts the calls that return
+/// true, so that the kernel knows when it must also format the value as plain text.
 #[must_use]
 pub fn is_for_people() -> bool {
     let is_readable = MODE.get() == Mode::Readable;

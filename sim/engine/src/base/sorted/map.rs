@@ -1,4 +1,4 @@
-//! An ordered map in a sorted vector. Each method behaves like the one of `BTreeMap` with its name.
+//! An ordered map in a sorted vector. Its methods behave like the same methods of `BTreeMap`.
 #![allow(missing_docs, reason = "the methods are those of `BTreeMap`")]
 
 use super::{index_range, search};
@@ -207,8 +207,8 @@ impl<'a, K: Ord, V> Entry<'a, K, V> {
     }
 }
 
-/// Defines an iterator that projects each entry of a map. `Iterator::map` would do the same with a
-/// type that cannot be named, and with more code for each use.
+/// Defines an iterator that converts each entry of a map. `Iterator::map` is not used because its
+/// type cannot be named, and it generates more code for each use.
 macro_rules! entry_iterator {
     ($name:ident<$($life:lifetime)?>($inner:ty), $entry:pat => $item:expr, $item_type:ty) => {
         pub struct $name<$($life,)? K, V>(pub(super) $inner);

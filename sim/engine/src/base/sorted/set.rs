@@ -1,4 +1,4 @@
-//! An ordered set in a sorted vector. Each method behaves like the one of `BTreeSet` with its name.
+//! An ordered set in a sorted vector. Its methods behave like the same methods of `BTreeSet`.
 #![allow(missing_docs, reason = "the methods are those of `BTreeSet`")]
 
 use super::index_range;

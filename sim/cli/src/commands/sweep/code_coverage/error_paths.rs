@@ -52,7 +52,7 @@ pub(super) fn find<'a>(name: &str, source: &'a str, blocks: &'a [Block]) -> Vec<
     paths
 }
 
-/// If `block` begins an error path, returns its condition's line index and end offset in that line.
+/// If `block` begins an error path, returns where the path's condition ends: (line index, offset).
 fn locate_condition(lines: &[&str], block: &Block, patterns: &Patterns) -> Option<(usize, usize)> {
     let first = (block.start[0] as usize).checked_sub(1)?;
     let column = (block.start[1] as usize).checked_sub(1)?;

@@ -15,7 +15,7 @@ pub(super) fn append_go_profile(text: &mut String, name: &str, blocks: &[Block])
     }
 }
 
-/// Appends the lcov record of a file. Returns how many lines were reached, and how many it has.
+/// Appends the lcov record of a file. Returns its numbers of reached lines and of total lines.
 pub(super) fn append_lcov(text: &mut String, path: &str, blocks: &[Block]) -> (u64, u64) {
     let (mut reached, mut total) = (0, 0);
     text.push_str(&format!("SF:{path}\n"));

@@ -28,7 +28,8 @@ pub(super) struct CoverageSummary {
     error_paths: u64,
     /// The unreached error paths, most relevant first.
     unreached: Vec<String>,
-    /// The error paths that may not have run: their count may come from calls that never returned.
+    /// The error paths with a positive count that may not have run. Calls that never returned can
+    /// inflate LLVM's counts.
     uncertain: Vec<String>,
     /// The functions that no run entered, largest first.
     unentered: Vec<String>,
