@@ -107,7 +107,7 @@ impl<'a> Planner<'a> {
         let name = name.strip_suffix(".toml").unwrap_or(name);
         let mut storm =
             blame_planner(name, seed, || chaos::generate_faults(&scenario, &roster, seed));
-        // Only real programs report readiness.
+        // `readiness` identifies real programs: no other nodes report it.
         if self.facts.readiness {
             let storm_end = scenario.scenario.duration.saturating_sub(scenario.scenario.calm);
             chaos::aim_crashes_at_syncs(&mut storm, storm_end, seed);

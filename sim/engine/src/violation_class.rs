@@ -13,7 +13,7 @@ use crate::sim::Violation;
 /// The built-in properties that are checked at a deadline.
 const DEADLINE_PROPERTIES: [&str; 5] =
     [PROGRESS.name, SERVICE.name, ROLES.name, FINAL_READS.name, SERVES];
-/// The reason codes of an `eventually` property and of a bound on a measure.
+/// The reason codes for a violated `eventually` property and for a measure that is out of bounds.
 const END_OF_RUN_REASONS: [&str; 2] = ["never", "out-of-bounds"];
 /// The properties that fingerprints treat as deadlines. This list is frozen: baselines store
 /// fingerprints, so adding or removing a name would turn known failures into new ones.
@@ -25,8 +25,9 @@ pub(crate) fn is_detected_late(violation: &Violation) -> bool {
         || DEADLINE_PROPERTIES.contains(&violation.property.as_str())
 }
 
-/// Returns true if fingerprints treat this violation as a missed deadline. They then omit the run's
-/// last step, which is unrelated. The answer for a given violation never changes between releases.
+/// Returns true if fingerprints treat this violation as a missed deadline. Its fingerprint then
+/// omits the run's last step, which is unrelated to the failure. The answer for a given violation
+/// never changes between releases.
 #[must_use]
 pub fn is_missed_deadline(violation: &Violation) -> bool {
     FINGERPRINT_DEADLINES.contains(&violation.property.as_str())

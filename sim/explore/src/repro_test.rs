@@ -41,14 +41,14 @@ pub struct ReproTest {
     pub variants: Recheck,
 }
 
-/// Extra runs that show whether a pass is meaningful when a repro's run has changed. Empty if the
-/// run matches the recorded run, or does not pass.
+/// Extra runs for a repro that now passes with different events than it recorded. They show whether
+/// that pass is meaningful. Empty if the run matches the recording, or does not pass.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct ReproReruns {
     /// See [`ReproTest::delayed_failure`].
     pub delayed_failure: Option<FinishedRun>,
-    /// See [`ReproTest::original`]. It is not run after a delayed failure.
+    /// See [`ReproTest::original`]. This run is skipped if `delayed_failure` is set.
     pub original: Option<FinishedRun>,
     /// See [`ReproTest::unexercised`].
     pub unexercised: Vec<String>,
@@ -58,7 +58,7 @@ pub struct ReproReruns {
 }
 
 impl ReproReruns {
-    /// Returns the run whose verdict replaces that of the repro's own run, if there is one.
+    /// Returns the extra run, if any, whose verdict overrides the verdict of the stored plan.
     #[must_use]
     pub fn deciding_run(&self) -> Option<&FinishedRun> {
         self.delayed_failure.as_ref().or(self.variants.failure.as_ref()).or(self.original.as_ref())

@@ -30,7 +30,7 @@ pub enum ChoicePoint {
     Datagram(SentMessage),
     /// A message of a stream is transmitted for the first time.
     Segment(SentMessage),
-    /// A real program can crash. Recorded only if the run's options have a crash survey.
+    /// A point at which a real program can crash. Recorded only if `crash_survey` is set.
     Crash(Box<CrashPoint>),
 }
 

@@ -65,7 +65,7 @@ pub(super) struct Core {
     events_max: u64,
     /// Number of informational events so far.
     remarks: u64,
-    /// The last position at which a step produced no event, and the number of such steps there.
+    /// The latest (time, event count) at which a step produced no event, and how many steps did so.
     silence: ((Time, u64), i64),
     digest: FixedHasher,
     pub(super) events: Vec<Event>,

@@ -228,7 +228,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let text = self.core.next_event_text(message);
         let kind = EventKind::Deliver { from: *from, sent: *sent_at };
         let event = self.core.emit(Some(*to), kind, *sent_by, (from.raw(), message), text);
-        // Skip real programs: most of their packets are acknowledgements, which excerpts omit.
+        // Do not annotate real programs' packets: most are acknowledgements, which excerpts omit.
         if self.core.text_enabled && P::PROCESSES.is_none() {
             self.core.annotate_slow_delivery(event, *sent_at);
         }

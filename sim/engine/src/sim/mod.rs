@@ -294,7 +294,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         true
     }
 
-    /// Counts a step that produced no event, and starts a pinned fault that waited for it.
+    /// Counts a step that produced no event. Starts a pinned fault if one waited for this step.
     #[inline(never)]
     fn end_silent_step(&mut self) {
         self.core.add_silent_steps(1);
@@ -404,8 +404,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Scheduled::Storm(alarm) => {
                 let before = self.core.last_event;
                 self.with_storm(|storm, sim| storm.handle_alarm(sim, alarm, sequence));
-                // `end_silent_step` will count this alarm as a silent step. Cancel that, because a
-                // pinned plan has different alarms.
+                // `end_silent_step` will count this alarm as a step without an event. Subtract it
+                // in advance, because a pinned plan has different alarms.
                 if self.core.last_event == before {
                     self.core.add_silent_steps(-1);
                 }

@@ -93,7 +93,7 @@ pub(super) struct NodeState {
     pub(super) deferred_entry: u64,
     /// Sequence number of the event queue entry that wakes the node's machine.
     pub(super) machine_entry: Option<u64>,
-    /// The faults that wait for the node to shut down, each with the alarm that notifies it.
+    /// (fault, alarm) pairs. Each fault gets its alarm once the node has shut down.
     pub(super) stopping_for: Vec<(u32, u32)>,
     /// Whether the node was asked to shut down, and has not booted since.
     pub(super) is_restarting: bool,

@@ -47,7 +47,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         after_step(self);
     }
 
-    /// Takes all steps that are due by `time`, and keeps the events of the last one.
+    /// Runs all steps that are due by `time`. Only the last step's events stay in `core.events`.
     fn advance_through(&mut self, time: Time) {
         while self.can_continue() {
             let last_step = std::mem::take(&mut self.core.events);

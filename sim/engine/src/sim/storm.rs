@@ -1,5 +1,4 @@
-//! Calls from the simulator into the fault injector, [`Storm`], which acts back on the simulator
-//! through [`System`].
+//! The simulator's calls into the fault injector, [`Storm`], which calls back through [`System`].
 
 use super::Sim;
 use crate::api::decider::Decider;
@@ -56,7 +55,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.storm.pinned_faults()
     }
 
-    /// Describes a trigger's comparison whose field was always missing or not a number.
+    /// Returns an error if a trigger compares a field that was always missing or not a number.
     pub(crate) fn comparison_error(&self) -> Option<String> {
         self.storm.comparison_error(&self.core.plan.name)
     }

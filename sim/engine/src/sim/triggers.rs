@@ -1,4 +1,4 @@
-//! Reports handlers and their effects to the fault injector, for faults with a trigger (`when`).
+//! Reports each handler and its effects to the fault injector, which evaluates `when` triggers.
 
 use super::Sim;
 use crate::api::decider::Decider;

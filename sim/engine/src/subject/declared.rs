@@ -4,7 +4,7 @@ use crate::config::scenario::Document;
 use crate::config::scenario::tables::Scenario;
 use serde_json::Value;
 
-/// Interprets the operations in a protocol's configuration, which may declare none.
+/// Interprets the operations that a protocol's configuration declares, if any.
 #[doc(hidden)]
 pub trait DeclaredOperations {
     /// Returns the names of the operations, in the order of their statistics.

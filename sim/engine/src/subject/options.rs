@@ -52,8 +52,8 @@ pub struct OutputPaths {
 }
 
 impl OutputPaths {
-    /// Removes `config.keep` and `config.strace` from a plan, and returns their values. The plan of
-    /// a subject that saves no files is left alone, because its own keys may have these names.
+    /// Removes `config.keep` and `config.strace` from a plan, and returns their values. Does
+    /// nothing if the subject saves no files, since it may then use these keys for other purposes.
     pub fn take_from_plan(subject: &dyn Subject, plan: &mut Plan) -> OutputPaths {
         let mut paths = OutputPaths::default();
         if subject.capabilities().saves_files
@@ -101,7 +101,7 @@ pub struct RunOptions<'a> {
     pub decisions: bool,
     /// Whether to record the run's [`ChoicePoint`]s.
     pub choice_points: bool,
-    /// The crash points of real programs to record among the choice points.
+    /// Selects which crash points of real programs are recorded as choice points.
     #[doc(hidden)]
     pub crash_survey: Option<CrashSurvey>,
     /// Selects the log records that the reader receives. `None` selects the protocol's

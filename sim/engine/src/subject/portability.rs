@@ -23,7 +23,7 @@ pub trait Portability {
     /// the user.
     fn relocate(&self, repro: ReproParts<'_>, path: &Path) -> Vec<String>;
 
-    /// Returns the text of the repro in an archive.
+    /// Returns the text of the repro that `archive` contains.
     fn read_archive(&self, archive: &Path) -> Result<String, PlanError>;
 
     /// Makes a repro use the files of an archive.
@@ -40,6 +40,6 @@ pub trait Portability {
     /// Describes how this host differs from the one on which `plan` was made.
     fn host_differences(&self, plan: &Plan) -> Vec<String>;
 
-    /// Describes what can make runs differ on this host.
+    /// Returns warnings about anything on this host that can make runs differ.
     fn host_warnings(&self) -> Vec<String>;
 }

@@ -17,9 +17,9 @@ pub struct ThreadDelay {
     pub thread_name: String,
     /// Where the thread was delayed, such as `before write` or `at main.flush`.
     pub place: String,
-    /// Which visit to `place` this is since the boot, counting all threads and starting at 1.
+    /// The number of visits to `place` by all threads since the boot, including this visit.
     pub nth_in_node: u64,
-    /// Which visit to `place` this is since the boot, counting only this thread and starting at 1.
+    /// The number of visits to `place` by this thread since the boot, including this visit.
     pub nth_in_thread: u64,
     /// When the delay began, or `None` if that was before time 0.
     pub at: Option<Time>,

@@ -38,7 +38,7 @@ pub(super) fn parse_config<P: Protocol>(plan: &Plan) -> Result<P::Config, PlanEr
     config.map_err(|error| PlanError(format!("plan.config: {error}")))
 }
 
-/// Rejects the settings that concern connections, for a protocol that has none.
+/// Rejects connection-related settings. Called for protocols that have no connections.
 pub(super) fn check_connectionless(
     document: &Document,
     scenario: &Scenario,
@@ -59,7 +59,7 @@ pub(super) fn check_connectionless(
     Err(document.key_error(&path, message))
 }
 
-/// Rejects the faults that select a kind of message, for programs that exchange only packets.
+/// Rejects faults that select a kind of message. Called for programs, whose packets have no kind.
 pub(super) fn reject_message_kinds(
     document: &Document,
     faults: &[Fault],

@@ -530,7 +530,7 @@ proptest! {
     }
 }
 
-/// Runs a script of `setting` followed by three exchanges between n1 and n2, at 0, 0.1 and 6 s.
+/// Runs three exchanges between n1 and n2, at 0, 0.1 and 6 s. `setting` is added to the script.
 fn run_exchanges(setting: &str) -> String {
     let script = format!(
         "set scenario.duration=10s

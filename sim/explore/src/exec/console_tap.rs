@@ -47,7 +47,7 @@ impl ConsoleTap {
         lock(&self.0)
     }
 
-    /// Records the run that `run` executes on this thread.
+    /// Calls `run` with this tap installed on the current thread, and returns what it collected.
     pub fn record<T>(&self, run: impl FnOnce() -> T) -> (T, TapState) {
         let previous = CURRENT.replace(Some(self.clone()));
         let result = run();

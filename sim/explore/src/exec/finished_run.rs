@@ -48,9 +48,9 @@ impl FinishedRun {
         Some(plan)
     }
 
-    /// Derives the run of [`Self::plan_for_next_failure`] without executing it, since allowing an
-    /// assertion changes no event. The next failure must be an assertion that `reason_of` knows.
-    /// The new violation keeps the old violation's time. Sweeps ignore that time.
+    /// Predicts the result of running [`Self::plan_for_next_failure`]. No run is needed, because
+    /// allowing an assertion changes no event. Returns `None` unless the next failure is an
+    /// assertion known to `reason_of`. The violation's time is not updated, as sweeps ignore it.
     pub(crate) fn derive_next_failure(
         &self,
         reason_of: &dyn Fn(&str) -> Option<String>,

@@ -11,7 +11,7 @@ thread_local! {
     static CURRENT: RefCell<Option<PrefixCache>> = const { RefCell::new(None) };
 }
 
-/// The state that runs cache for later runs. Clones share it, and dropping the last clone frees it.
+/// State that one run saves for later runs. Clones share it, and dropping the last clone frees it.
 #[derive(Clone, Debug, Default)]
 pub struct PrefixCache(Rc<Contents>);
 

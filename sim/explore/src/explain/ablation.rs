@@ -115,7 +115,7 @@ impl Explainer<'_, '_> {
     }
 
     /// For real programs, tries removing each fault. This happens before the other
-    /// [removals](Self::removals), because listing them needs a run that may use up the time limit.
+    /// [removals](Self::removals): listing those needs a run, which may use up the time limit.
     fn try_program_faults(&mut self, scope: Scope) -> Vec<RemovalResult> {
         if scope != Scope::Whole || !self.subject.capabilities().expensive_runs {
             return Vec::new();

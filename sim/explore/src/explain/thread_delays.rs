@@ -27,13 +27,13 @@ pub struct NeededDelays {
     pub injected: u64,
     /// The number of delays that were left when the search ended.
     pub remaining: u64,
-    /// The remaining delays as they occur in a run without the others. The list is empty if too
-    /// many remain.
+    /// The remaining delays, as recorded in a run that has only these delays. The list is empty if
+    /// too many remain.
     pub delays: Vec<ThreadDelay>,
     /// Whether the violation disappears if any one of the remaining delays is removed.
     pub is_minimal: bool,
-    /// The shortest length to which all remaining random stalls were cut while the run still
-    /// failed, in nanoseconds.
+    /// The lowest cap on the length of the remaining random stalls at which the run still failed,
+    /// in nanoseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shortest_stall_ns: Option<u64>,
 }
@@ -46,7 +46,7 @@ struct Search<'a, 'b> {
     run: &'a mut Run<'b>,
     progress: &'a mut Progress<'b>,
     runs: u64,
-    /// The shortest known list of random delays with which the run has the symptom.
+    /// The shortest list of random delays found so far that still reproduces the symptom.
     best: Vec<ThreadDelay>,
     counts_per_thread: bool,
 }
@@ -170,7 +170,8 @@ impl Search<'_, '_> {
                 return true;
             }
             if self.best.len() < before {
-                // Record the reduced run, to renumber its delays for the other counting mode.
+                // Record the reduced run to renumber its delays, because the next round switches
+                // between counting per node and per thread.
                 let plan = self.plan_with(self.best.clone(), false);
                 let Some(output) = self.record(&plan) else { return false };
                 self.set_best(output.thread_delays);

@@ -90,8 +90,8 @@ pub struct Step {
     pub causes: Vec<EventId>,
     /// For a delivered or lost message, the event that sent it.
     pub sent_by: Option<EventId>,
-    /// The result of the step's operation, its repetitions and its log records. A stack trace is
-    /// one remark that ends with a line break.
+    /// Remarks on the step: its operation's result, its repetitions and its log records. A whole
+    /// stack trace is a single remark, which ends with a line break.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
 }

@@ -44,7 +44,7 @@ pub struct Block {
     pub end: [u32; 2],
     /// The number of Go statements.
     pub statements: u32,
-    /// The number of lines of the function that begins with this block, or 0.
+    /// If this block begins a function, the function's length in lines. Otherwise 0.
     #[serde(default)]
     pub function_lines: u32,
     /// Whether this is the space between two statements.
@@ -81,7 +81,7 @@ impl SourceFile {
     }
 }
 
-/// A sum of coverage that several threads share.
+/// Accumulates the coverage of runs. Several threads can share one collector.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Collector(Arc<Mutex<CodeCoverage>>);

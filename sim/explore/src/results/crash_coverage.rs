@@ -15,7 +15,7 @@ pub struct CrashCoverage {
     pub skips_startup: bool,
     /// The crash points of the base runs, in all shards.
     pub first: CrashCounts,
-    /// The crash points in the recoveries from earlier crashes.
+    /// The crash points that occur while recovering from an earlier crash.
     pub recovery: CrashCounts,
 }
 

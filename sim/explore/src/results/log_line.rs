@@ -151,8 +151,8 @@ pub fn normalize(message: &str) -> String {
         }
         normalized += &piece[word.len()..];
     }
-    // Truncate the template. A caller may already have cut the message at twice this length, and
-    // how much text survived that cut depends on the number of digits in the message.
+    // Truncate the template to a fixed length. A caller may already have cut the message at twice
+    // this length. Without truncation, the template would then vary with the number of digits.
     let mut text = normalized.split_whitespace().collect::<Vec<_>>().join(" ");
     if let Some((end, _)) = text.char_indices().nth(TEMPLATE_CHARS_MAX) {
         text.replace_range(end.., "…");

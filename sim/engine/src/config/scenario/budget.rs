@@ -60,7 +60,8 @@ struct BudgetFile {
     spare: Vec<String>,
 }
 
-/// The prefix of the reserved entry's name. `wiped` and `spare` follow it as JSON.
+/// The name prefix of the reserved entry in `Budget::wiped`. The rest of the name is JSON that
+/// stores the keys `wiped` and `spare`.
 const RESERVED_PREFIX: &str = "\0budget ";
 
 impl From<Budget> for BudgetFile {
@@ -155,7 +156,7 @@ impl Budget {
         self.wiped = Some(Nodes::Kinds([(format!("{RESERVED_PREFIX}{json}"), 0)].into()));
     }
 
-    /// Returns the key `spare`.
+    /// Returns the value of the key `spare`.
     #[doc(hidden)]
     #[must_use]
     pub fn spared_kinds(&self) -> Vec<String> {
@@ -195,7 +196,7 @@ impl Budget {
         }
     }
 
-    /// Like [`Budget::limit`], but decodes the reserved entry in which `wiped` may be stored.
+    /// Like [`Budget::limit`], but also works if `wiped` is encoded together with `spare`.
     pub(crate) fn decoded_limit(&self, claim: BudgetCategory) -> Option<Nodes> {
         match claim {
             BudgetCategory::Wiped => self.wiped_and_spare().0,

@@ -59,7 +59,8 @@ impl<'a> FieldTest<'a> {
         }
     }
 
-    /// Returns true for `!=`, `<`, `<=`, `>` and `>=`. `=` is excluded: its field may be absent.
+    /// Returns true for `!=`, `<`, `<=`, `>` and `>=`. It is an error if their field never appears
+    /// in a view. `=` is excluded, because it may test a field that never appears.
     pub(crate) fn is_comparison(&self) -> bool {
         matches!(self.operator, Operator::NotEqual | Operator::Order(_))
     }

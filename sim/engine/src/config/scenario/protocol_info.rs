@@ -111,7 +111,7 @@ impl From<DerivedMeasure> for MeasureInfo {
     }
 }
 
-/// The role names that mark the one node which leads the others.
+/// The role names that identify a node as the leader.
 #[doc(hidden)]
 pub const LEADER_ROLES: &[&str] = &["active", "coordinator", "leader", "master", "primary"];
 

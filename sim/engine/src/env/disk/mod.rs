@@ -165,7 +165,7 @@ pub struct Disk {
     refuses_reads: bool,
 }
 
-/// A rename survives a crash only if certain earlier changes do. This selects those changes.
+/// Selects which earlier changes must survive a crash for a rename to survive it too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RenameOrder {
     /// The changes to the renamed file, and any rename that freed the new name.

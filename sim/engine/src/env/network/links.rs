@@ -99,7 +99,7 @@ pub(super) struct LinkFault {
     pub(super) degradation: Degradation,
     /// The only kind of message that the fault affects.
     pub(super) kind: Option<String>,
-    /// Whether a message of `kind` has been sent on the links.
+    /// Whether a message of this `kind` has been sent on any of `links`.
     pub(super) has_matched: bool,
 }
 

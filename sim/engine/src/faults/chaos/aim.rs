@@ -7,9 +7,9 @@ use crate::config::scenario::fault::{BeforeSync, Fault, Unsynced};
 
 /// The share of crashes that wait for a sync.
 const AIMED: Ratio = Ratio::ppm(700_000);
-/// Of the crashes that wait, the share that prefer a rare case: an append across a block boundary.
+/// Among the crashes that wait, the share that prefer to hit an append across a block boundary.
 const ACROSS_BLOCKS: Ratio = Ratio::ppm(500_000);
-/// The longest wait for a sync. If a program never syncs, a crash at any time finds unsynced data.
+/// The longest wait for a sync. A program that never syncs has unsynced data without any wait.
 const WAIT_MAX: Span = Span::secs(1);
 /// The maximum number of syncs that a crash skips, since one commit can take several.
 const SKIPPED_SYNCS_MAX: u64 = 5;

@@ -19,7 +19,7 @@ pub(crate) struct Capacity<'a> {
     total: u32,
     /// The affected nodes, each with the end time of its fault.
     held: Vec<(NodeId, Span)>,
-    /// Whether each node is affected, spared or reserved for step-triggered crashes, by node index.
+    /// By node index: true if the node is affected, spared, or reserved for step-triggered crashes.
     taken: Vec<bool>,
     /// The end time of an exclusive fault. No node can be acquired until then.
     exclusive_until: Option<Span>,
@@ -200,7 +200,7 @@ impl<'a> Capacity<'a> {
     }
 
     /// Acquires the whole budget for a fault that affects one node at a time, such as a rolling
-    /// partition. Returns the nodes of every kind whose budget allows at least one.
+    /// partition. Returns the nodes of each kind that has budget left.
     pub(crate) fn acquire_all_one_at_a_time(
         &mut self,
         at: Span,

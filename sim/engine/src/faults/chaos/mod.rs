@@ -83,8 +83,8 @@ impl ChaosContext<'_> {
         std::iter::repeat_with(|| self.roster.random_server(stream)).find(is_target)
     }
 
-    /// Removes the spared nodes from `nodes`, the group that `selector` names. Returns a target
-    /// that selects the remaining nodes, and a list of them.
+    /// Removes the spared nodes from `nodes`, which are the nodes that `selector` matches. Returns
+    /// the remaining nodes both as a target and as a list.
     pub(crate) fn group(&self, selector: &str, mut nodes: Vec<NodeId>) -> (Target, Vec<NodeId>) {
         if !nodes.iter().any(|node| self.spared.contains(node)) {
             return (Target::One(selector.to_string()), nodes);

@@ -91,7 +91,7 @@ enum Stage {
 
 struct ActiveAddress {
     table: Address,
-    /// Each node and its stage. An alarm's number is the index of the node that it advances.
+    /// Each node and its stage. An alarm's number is an index into this list.
     nodes: Vec<(NodeId, Stage)>,
 }
 

@@ -13,10 +13,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 const SEPARATOR: char = '\0';
-/// The `KIND` of a reserved entry whose `chance` table is a real fault, not just storage for keys.
+/// The reserved entry has this `KIND` if the `chance` table is a real fault, not just key storage.
 const CHANCE: &str = "chance";
 
-/// A `chance` table, whose `points` can store the keys that the released types have no field for.
+/// A `chance` table. Its `points` list also stores the keys that have no field in the public types.
 pub(super) trait Carrier: Sized {
     /// Returns a table that enables no fault point.
     fn disabled() -> Self;
@@ -65,7 +65,8 @@ impl Carrier for ChaosChance {
     }
 }
 
-/// Stores `keys` in the `chance` table. `kind` names the fault kind that `keys` sets, or is empty.
+/// Stores `keys` in the `chance` table. If `keys` contains a fault kind, `kind` is its name.
+/// Otherwise `kind` is empty.
 pub(super) fn lower<C: Carrier, K: Default + PartialEq + Serialize>(
     chance: Option<C>,
     kind: &str,

@@ -1,5 +1,6 @@
-//! The `connection` fault: resets, drops or cuts single connections while new ones work, as a NAT
-//! or a load balancer does. Machines apply it to real programs, and `sim/sessions` to Rust nodes.
+//! The `connection` fault: resets, drops or cuts individual connections, as a NAT or a load
+//! balancer does. New connections still work. For real programs, the node's machine implements the
+//! fault. For Rust nodes, `sim/sessions` does.
 
 use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, FaultyMachines, KindSpec};
 use crate::api::machine::FaultPhase;

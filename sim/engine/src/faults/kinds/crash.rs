@@ -64,7 +64,7 @@ pub struct BeforeSync {
 }
 
 impl BeforeSync {
-    /// A field in a program's view. It is set when a sync begins that matches `across_blocks`.
+    /// The field that appears in a program's view when a sync matching `across_blocks` begins.
     #[doc(hidden)]
     pub const ACROSS_BLOCKS_FIELD: &str = "syncs across blocks";
 }

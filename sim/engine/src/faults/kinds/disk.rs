@@ -74,7 +74,7 @@ const ROT_LIMIT_ERROR: &str = "`rot` must be at most 1,000,000";
 /// The nodes whose disks the fault affects until it ends.
 struct FaultyDisks {
     nodes: Vec<NodeId>,
-    /// Whether the machines of real programs implement the read and write errors.
+    /// Whether the fault has read or write errors that were passed to real programs' machines.
     uses_machines: bool,
     /// Whether the simulated disks implement any part of the fault.
     uses_disks: bool,

@@ -1,11 +1,11 @@
-//! Formats the parameters of a fault with the keys of a scenario file, as in `loss 30%`.
+//! Formats a fault's parameters, named by their scenario keys, as in `loss 30%`.
 
 use serde_json::Value;
 
 /// The keys for a fault's targets and duration. They are shown separately from its parameters.
 const OTHER_KEYS: [&str; 4] = ["between", "from", "to", "down"];
 
-/// Lists the parameters in a fault's table that have an effect. Returns `None` if there are none.
+/// Lists a fault's parameters, except those that are zero or unset. Returns `None` if none is left.
 pub(super) fn describe_table(table: serde_json::Result<Value>) -> Option<String> {
     let Value::Object(table) = table.ok()? else { return None };
     let parameters = table.iter().filter(|(key, _)| !OTHER_KEYS.contains(&key.as_str()));

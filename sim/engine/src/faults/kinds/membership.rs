@@ -59,8 +59,8 @@ impl Membership {
         self.add.iter().chain(&self.remove)
     }
 
-    /// Returns, for each node, whether this fault may add or remove it. At the minimum cluster
-    /// size, only the nodes that do not count towards it may be removed.
+    /// Returns, for each node, whether this fault may add or remove the node. If the cluster is at
+    /// its minimum size, a node may be removed only if it does not count towards that size.
     fn eligible_nodes(&self, system: &dyn System, operator: &Operator) -> Vec<bool> {
         let (at_min, at_max) =
             (self.is_at_min_size(system, operator), self.is_at_max_size(operator));

@@ -387,7 +387,7 @@ pub(crate) trait ActiveFault {
     /// Undoes the fault's effects.
     fn end(&mut self, cx: &mut FaultContext<'_>);
 
-    /// Records whether a fault that outlasts the run has had an effect. Changes nothing else.
+    /// If the run ends before the fault, records whether it had an effect. Changes nothing else.
     fn check_effect(&self, _cx: &mut FaultContext<'_>) {}
 }
 
@@ -463,7 +463,7 @@ impl ActiveFault for HeldNodes {
     }
 }
 
-/// An active fault that the machines of these nodes implement. The nodes are real programs.
+/// An active fault on nodes that run real programs. Each node's machine implements the fault.
 struct FaultyMachines(Vec<NodeId>);
 
 impl FaultyMachines {

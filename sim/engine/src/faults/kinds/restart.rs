@@ -72,8 +72,8 @@ impl FaultBehaviour for Restart {
     ) -> Option<Box<dyn ActiveFault>> {
         let waiting = targets.selected_nodes().iter().copied().collect();
         let mut active = ActiveRestart { restart: self.clone(), waiting, down: Vec::new() };
-        // A restart with `config` has an effect even on a node that is down. Any other restart has
-        // none until it has stopped or booted a node.
+        // A restart with `config` has an effect even on a node that is down. Without `config`, the
+        // restart counts as having no effect until it stops or boots a node.
         if self.config.is_empty() {
             cx.no_effect.get_or_insert_with(|| "its nodes are already down".to_string());
         }

@@ -32,7 +32,8 @@ impl Fault {
             || self.membership.is_some()
     }
 
-    /// Converts the key from a default of `old` to a default of `new`, keeping the same revision.
+    /// Re-encodes the `revision` key for a format in which an absent key means `new` instead of
+    /// `old`. The fault's revision stays the same.
     fn change_default_revision(mut self, old: u32, new: u32) -> Fault {
         if self.has_revisions() {
             let revision = self.revision_key().unwrap_or(old);

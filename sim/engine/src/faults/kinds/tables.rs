@@ -252,8 +252,8 @@ macro_rules! fault_kinds {
                 }
             }
 
-            /// Returns the table without decoding it. Use it only to read the targets. Added kinds
-            /// select their targets with `nodes`, as `chance` does, so this works for them too.
+            /// Returns the table without decoding it, so only its targets are reliable. An added
+            /// kind appears as `chance`, which is safe because both select targets with `nodes`.
             fn target_table(self) -> &'a dyn FaultBehaviour {
                 match self {
                     $(FaultKind::$Kind(kind) => kind,)+

@@ -7,7 +7,8 @@ use crate::base::ids::NodeId;
 use crate::base::view::View;
 use crate::config::scenario::fault::Trigger;
 
-/// A trigger with a comparison. It is tested during the whole run, whether or not it is armed.
+/// A trigger whose comparison could not be evaluated yet. Evaluation is attempted throughout the
+/// run, even while the trigger is not armed.
 pub(super) struct UntestedComparison {
     fault: String,
     trigger: Trigger,

@@ -68,15 +68,15 @@ pub struct Storm {
     injections: Vec<Injection>,
     /// Triggers that have not fired.
     armed: Vec<trigger::ArmedTrigger>,
-    /// The `until` triggers of active faults that have not fired.
+    /// The `until` triggers that have not fired. Each belongs to an active fault.
     ending: Vec<trigger::ArmedTrigger>,
     /// The trigger comparisons whose field has so far been missing or not a number.
     untested: Vec<comparisons::UntestedComparison>,
     /// Faults that start when a given event's handler returns, as (event, fault) pairs in
     /// descending order.
     after_handler: Vec<(u64, u32)>,
-    /// Faults whose time has come, but that wait for a later `Position` at that same time. Sorted
-    /// in descending order.
+    /// Faults that are due at the current time, but must wait until the run reaches a given
+    /// `Position`. Sorted in descending order.
     deferred: Vec<(Position, u32)>,
     /// The events that record skipped faults.
     skips: Vec<EventId>,

@@ -83,7 +83,7 @@ fn blocks_any_link(cut: &Cut, system: &dyn System) -> bool {
 }
 
 impl Storm {
-    /// Records which of the faults that outlast the run have had no effect.
+    /// For each fault that is still active at the end of the run, records whether it had an effect.
     pub(crate) fn check_active_faults(&mut self, system: &mut dyn System) {
         for index in 0..self.faults.len() {
             let state = &mut self.faults[index];

@@ -64,7 +64,7 @@ pub(crate) struct TargetResolver<'a> {
     pub(super) bound: &'a VecMap<String, Vec<NodeId>>,
     /// The node that fired the fault's trigger.
     pub(super) trigger_node: Option<NodeId>,
-    /// The reason and message of each warning to report if the fault begins.
+    /// The warnings to report if the fault begins, as (reason, message) pairs.
     pub(crate) warnings: Vec<(&'static str, String)>,
 }
 

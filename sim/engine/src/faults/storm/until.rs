@@ -1,4 +1,4 @@
-//! The key `until`: a trigger that is armed while its fault is active, and ends it.
+//! The key `until`: a trigger that ends its fault. It is armed while the fault is active.
 
 use super::trigger::ArmedTrigger;
 use super::{Alarm, HandlerInput, Storm, System};

@@ -63,7 +63,8 @@ impl Storm {
         self.wait_for(system, index, trigger, wait.within)
     }
 
-    /// Lets a fault begin at `trigger`, or after `within`. Returns false if no time is left.
+    /// Schedules a fault to begin when `trigger` fires, or after `within` at the latest. Returns
+    /// false if there is no time left to wait.
     fn wait_for(
         &mut self,
         system: &mut dyn System,

@@ -158,8 +158,8 @@ impl PropertyTracker {
 }
 
 impl Core {
-    /// Returns false if the property `name` requires a kind of node that the cluster lacks, and
-    /// warns if the plan's checks name that property.
+    /// Returns false if the property `name` requires a kind of node that the cluster lacks. In that
+    /// case, also warns if the plan's checks list the property explicitly.
     fn has_required_kind(&mut self, name: &str, kind: Option<&str>) -> bool {
         let Some(kind) = kind else { return true };
         if self.roster.members_of(kind).is_some_and(|members| members.len() > 0) {

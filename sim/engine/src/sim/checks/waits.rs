@@ -122,9 +122,9 @@ impl Core {
         }
     }
 
-    /// Appends what each node waits for to the violation's message, and to the message for each
-    /// client that may be stuck. Nodes that stopped serving come first, then the nodes that clients
-    /// contacted last.
+    /// Appends a list of what each node is waiting for to the violation's message, and to the
+    /// message of each client that may be stuck. The list starts with the nodes that stopped
+    /// serving, followed by the nodes that clients contacted last.
     fn append_waits(&mut self, mut all: Vec<(NodeId, Waits)>) {
         let contacted = self.last_contacted_nodes();
         all.retain(|(_, waits)| !waits.lines.is_empty());

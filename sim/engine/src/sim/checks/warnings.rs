@@ -39,8 +39,8 @@ impl ProtocolWarning {
         Severity::of(&self.reason) != Severity::Mistake
     }
 
-    /// Returns true for a note, which says what the run did not check and suggests no mistake. Only
-    /// files from earlier releases contain notes.
+    /// Returns true if this is only a note about what the run did not check, not a sign of a
+    /// mistake. Only files from earlier releases contain notes.
     #[must_use]
     pub fn is_note(&self) -> bool {
         ProtocolWarning::is_note_reason(&self.reason)

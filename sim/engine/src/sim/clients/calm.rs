@@ -73,8 +73,8 @@ impl Core {
             && state.abandoned.is_some()
     }
 
-    /// Records an abandoned operation. In the fault-free final phase, the client's next operations
-    /// continue its wait until one gets a response.
+    /// Records an abandoned operation. In the calm, its waiting time carries over to the client's
+    /// next operations, until one of them gets a response.
     pub(super) fn record_abandoned(&mut self, waiting: WaitingOperation) {
         if !self.is_calm() {
             return;
@@ -82,7 +82,7 @@ impl Core {
         let (client, now) = (waiting.client, self.now);
         let earlier = self.clients.take_abandoned(client, now);
         let waiting = waiting.starting_at(self.storm_end()).merge(earlier, now);
-        // Never pause an uninterrupted wait that is already overdue, or its deadline would shift.
+        // Do not pause an overdue wait that was never paused before: its deadline would move.
         let Some(within) = self.progress.within else { return };
         let can_pause = waiting.idle > Span::ZERO || waiting.waited(now) <= within;
         let is_idle = can_pause && !self.clients.is_busy(client as usize);

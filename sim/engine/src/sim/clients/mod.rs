@@ -103,7 +103,8 @@ impl Client {
         }
     }
 
-    /// Returns the lowest lane with no operation in flight or scheduled. Adds a lane if necessary.
+    /// Returns the lowest lane with no operation in flight or scheduled. If all lanes are busy,
+    /// returns the index for a new lane.
     fn first_free_lane(&mut self) -> u32 {
         while let Some(&Reverse(index)) = self.free_lanes.peek() {
             let lane = &mut self.lanes[index as usize];

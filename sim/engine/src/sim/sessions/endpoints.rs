@@ -67,9 +67,9 @@ pub(super) struct Endpoint<M> {
     pub(super) arrived: BTreeMap<u64, Option<M>>,
     /// The session in which a fault discards this endpoint's inbound packets, or 0 for none.
     pub(super) dropped_session: u64,
-    /// When the peer last sent a packet to this endpoint, or this one sent a segment.
+    /// The last time that this endpoint sent a segment, or that its peer sent it any packet.
     pub(super) last_packet: Time,
-    /// Whether a message has been delivered in this session since the endpoint last sent one.
+    /// Whether the endpoint has received a message in this session since it last sent a message.
     pub(super) owes_response: bool,
 }
 
@@ -235,8 +235,8 @@ impl<M> Endpoint<M> {
     }
 }
 
-/// Returns the session that an endpoint opens: the peer's current session if the endpoint has not
-/// been in it yet, and otherwise a new one.
+/// Returns the number of the session for an endpoint to open. The endpoint joins its peer's current
+/// session, unless it has been in that session before. Otherwise it starts a new session.
 fn choose_session(own_latest: u64, peer_session: u64, peer_latest: u64) -> u64 {
     debug_assert!(
         peer_session == 0 || peer_session == peer_latest,

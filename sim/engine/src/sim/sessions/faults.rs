@@ -40,7 +40,7 @@ impl<M> Sessions<M> {
         ![0, state.dropped_session, peer.dropped_session].contains(&state.session)
     }
 
-    /// Uses `seed` to choose up to `limit` endpoints of `node` with an intact session to a peer.
+    /// Chooses up to `limit` endpoints of `node` that have an intact session with one of `peers`.
     fn choose_endpoints(&self, node: NodeId, peers: &[NodeId], limit: u32, seed: u64) -> Vec<u32> {
         let mut chosen = self.endpoints_of(node);
         chosen

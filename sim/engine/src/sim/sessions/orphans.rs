@@ -21,7 +21,8 @@ pub(super) struct Orphan<M> {
 }
 
 impl Core {
-    /// Returns false if the plan has a fault of revision 0. A crash then loses all segments.
+    /// Returns false if the plan has a fault of revision 0. In such plans, a crash loses all of the
+    /// node's segments in flight.
     fn has_current_faults(&self) -> bool {
         self.plan.faults.iter().all(|fault| !fault.has_revisions() || fault.revision() > 0)
     }
@@ -50,7 +51,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Handles a segment whose sender has left `session`. It is lost unless it is an orphan.
+    /// Handles a segment whose sender has left `session`. Discards it unless it is in `orphans`.
     pub(super) fn receive_orphan(
         &mut self,
         (endpoint, session, number): (u32, u64, u64),

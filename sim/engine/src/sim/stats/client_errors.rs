@@ -10,7 +10,7 @@ pub(super) const NAME: &str = "client errors";
 /// Maximum number of error kinds that are counted separately.
 const MAX_KINDS: usize = 128;
 
-/// Counts errors by their text. Texts that differ only in their digits are one kind.
+/// Counts errors by their text. Digits are ignored, except in the first word (the status code).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ErrorCounts {
@@ -40,7 +40,7 @@ impl ErrorCounts {
         other.iter().for_each(|(text, count)| self.add(text, count));
     }
 
-    /// Returns an example of each kind, and the number of its errors.
+    /// Returns an example text and the error count for each kind of error.
     pub fn iter(&self) -> impl Iterator<Item = (&str, u64)> {
         self.kinds.iter().map(|kind| (kind.example.as_str(), kind.count))
     }

@@ -1,5 +1,5 @@
-//! What real programs did in a run, without interpretation. [`Stats`] cannot gain fields, so the
-//! observations are stored in a measure with a single part, whose name holds them as JSON.
+//! Raw facts about what real programs did in a run. [`Stats`] cannot gain fields, so they are
+//! stored as JSON in the name of a measure's only part.
 
 use super::{MeasureStats, Stats, Tally};
 use crate::base::ids::Time;
@@ -28,12 +28,12 @@ pub struct Observations {
     pub templates: VecSet<String>,
     /// Whether `templates` has reached its limit.
     pub has_more_templates: bool,
-    /// Tuples of a route, the kind of a fault that began after a request to that route, and whether
-    /// such a request was still open when the fault began.
+    /// (route, fault kind, open) tuples. A fault of that kind began after a request to the route.
+    /// `open` is true if such a request was still in flight at that moment.
     pub routes_before_faults: VecSet<(String, String, bool)>,
 }
 
-/// A host name that a node looked up, and that does not exist.
+/// A nonexistent host name that a node looked up.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnresolvedName {
@@ -79,7 +79,7 @@ pub struct RouteStats {
     pub succeeded: u64,
     /// Requests that got a client error, such as 404.
     pub rejected: u64,
-    /// Requests that got a server error, whose connection failed, or that the client gave up.
+    /// Requests that ended in a server error or a connection failure, or that the client abandoned.
     pub failed: u64,
     /// Requests that had no response at the end of the run.
     pub open: u64,
@@ -91,7 +91,7 @@ pub struct RouteStats {
     pub availability: Option<RouteAvailability>,
 }
 
-/// For how long a route has worked.
+/// How long a route was observed, and for how much of that time it was unavailable.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteAvailability {

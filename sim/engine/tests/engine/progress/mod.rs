@@ -242,7 +242,7 @@ fn invalid_progress_settings_are_rejected() {
     );
 }
 
-/// A client that invokes an operation every 300 ms and gives it up after 20 ms.
+/// A client that invokes an operation every 300 ms and abandons it after 20 ms.
 const SPARSE_CLIENT: &str = "
     set scenario.calm=990ms\nset cluster.clients=1\nset cluster.nodes=1
     set workload.arrivals={ even = \"200/m\" }\nset workload.timeout=20ms";
@@ -251,7 +251,7 @@ fn run_sparse_client(rest: &str) -> script::ScriptRun {
     script::run(&format!("{SPARSE_CLIENT}\nset checks.progress_within=100ms\n{rest}"))
 }
 
-/// Returns a fault that takes the only node down, also in the calm.
+/// Returns a script that crashes the only node for the duration `down`, even during the calm.
 fn outage(down: &str) -> String {
     let fault = r#"at = "0s", nodes = "n1", through_calm = true"#;
     format!("* ask: reply\nfault {{ {fault}, crash = {{ down = \"{down}\" }} }}")

@@ -76,7 +76,7 @@ fn pinned_start_conditions_are_validated() {
     with("at = \"1s\"\nof = \"n2\"", "s.toml:13:1: `of` needs `step` or `after_step`");
 }
 
-/// Validates a fault on n1 whose `keys` begin in line 12.
+/// Validates a fault on n1 with the extra `keys`, which start at line 12 of the scenario.
 fn assert_keys(keys: &str, want: &str) {
     assert_fault_validation(&format!("at = '1s'\nnodes = 'n1'\n{keys}"), want);
 }

@@ -25,7 +25,7 @@ pub use crate::compat::watchdog::*;
 /// Default wall-clock limit for a single handler call.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long the report of a hang waits for stderr to accept it.
+/// How long to wait for a hang report to be written to stderr.
 const PRINT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sentinel meaning that no protocol code is running. It is set between runs, and also during

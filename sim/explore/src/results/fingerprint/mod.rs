@@ -108,8 +108,8 @@ pub(crate) fn fault_kinds(
     faults_before_violation(plan, violation, run).map(|(fault, _)| fault.kind().name()).collect()
 }
 
-/// Returns the kind, the message and the new role of the step that shows a violation. A missed
-/// deadline has no such step.
+/// Describes the step at which a violation appears, as [step kind, message kind, node's new role].
+/// Returns `None` for a missed deadline, which has no such step.
 pub(crate) fn last_step<'a>(
     violation: &Violation,
     run: &'a CausalHistoryReader,

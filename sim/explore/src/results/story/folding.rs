@@ -37,7 +37,7 @@ pub struct RequestRecord {
     pub is_load: bool,
     /// The time since the request was sent.
     pub elapsed_ns: u64,
-    /// The first events at which the client sent or received a part of the exchange.
+    /// The events at which the client sent or received part of the exchange, up to a limit.
     pub events: Vec<EventId>,
 }
 
@@ -60,9 +60,9 @@ impl RequestRecord {
 pub enum Fold {
     /// An operation, a request with its response, a readable message or a fault.
     Shown,
-    /// A retransmission, a repeated message or a lost segment, which only a story may need.
+    /// A retransmission, a repeated message or a lost segment. Shown only if a story needs it.
     Detail,
-    /// A packet that is folded into its request's row, which is at this later event.
+    /// A packet that is shown as part of its request's row. The value is that row's later event.
     Into(EventId),
     /// A wake-up, a ping, a fragment, unreadable bytes, or the set-up of a connection.
     Noise,
@@ -194,7 +194,7 @@ impl Folding {
         Some(&self.entries[self.entries.binary_search_by_key(&id, |entry| entry.id).ok()?])
     }
 
-    /// Returns the fold of an event.
+    /// Returns how an event is displayed.
     #[must_use]
     pub fn fold(&self, id: EventId) -> Fold {
         self.entry(id).map_or(Fold::Shown, |entry| entry.fold)
@@ -206,7 +206,7 @@ impl Folding {
         self.requests.get(&id).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the end event of each request that the operation `invoked` has caused.
+    /// Returns the end event of each request caused by the operation that began at `invoked`.
     pub(super) fn requests_of(&self, invoked: EventId) -> impl Iterator<Item = EventId> {
         let is_own = move |entry: &Entry| entry.origin == Origin::Operation(invoked);
         self.requests.keys().copied().filter(move |id| self.entry(*id).is_some_and(is_own))

@@ -12,7 +12,7 @@ use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::trace::OperationRecord;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many events to search backwards from a retry for the handshake of its connection.
+/// The maximum number of events to walk back from a retry when looking for its TCP handshake.
 const HANDSHAKE_EVENTS_MAX: usize = 24;
 /// The text prefixes of segments that have no payload.
 const CONTROL_TEXTS: [&str; 4] = ["connects to port ", "accepts", "closes", "resets"];
@@ -35,15 +35,15 @@ type Content<'a> = (NodeId, &'a str);
 
 struct Attribution<'a> {
     events: &'a BTreeMap<EventId, BufferedEvent>,
-    /// The operation of each event, and the time of the latest input that led to the event.
+    /// Maps an event to (its operation, the time of the latest input that led to the event).
     owners: BTreeMap<EventId, (EventId, Time)>,
     /// The event that completed each operation.
     completions: BTreeMap<EventId, EventId>,
-    /// For each content, the operations that it was sent for, each with its first delivery.
+    /// Maps a message's content, then an operation that sent it, to the first delivery.
     sent: BTreeMap<Content<'a>, BTreeMap<EventId, Option<EventId>>>,
     /// The nodes that have sent a payload for each operation.
     senders: BTreeSet<(EventId, NodeId)>,
-    /// Contents that were sent for no operation, such as heartbeats.
+    /// The contents of messages that belong to no operation, such as heartbeats.
     background: BTreeSet<Content<'a>>,
     /// For each node, the operation for which it most recently received a payload.
     last_received: BTreeMap<NodeId, EventId>,
@@ -144,7 +144,7 @@ impl<'a> Attribution<'a> {
             self.senders.insert((owner, content.0));
             let first = self.sent.entry(content).or_default().entry(owner).or_default();
             if matches!(event.kind, EventKind::Deliver { .. }) {
-                // Copies of a broadcast are not retries. They share a send time, and thus a `kind`.
+                // Copies of a broadcast are not retries. Their `kind` and send time are equal.
                 let is_retry = |first: &EventId| self.events[first].kind != event.kind;
                 if !event.text.starts_with(RETRANSMITS) {
                     repeats = first.filter(is_retry);
@@ -168,7 +168,7 @@ impl<'a> Attribution<'a> {
                 return;
             }
             if let Some(content) = content(event) {
-                // Mark the handshake as control traffic, so that payloads are shown in preference.
+                // Mark the handshake as control traffic, which ranks below payloads in a story.
                 handshake.push(OperationMessage { event: id, repeats: None, is_control: true });
                 if content.1.starts_with(CONTROL_TEXTS[0]) {
                     return self.messages.entry(owner).or_default().extend(handshake);

@@ -141,8 +141,8 @@ impl<'a, 'b> Requests<'a, 'b> {
         std::iter::once(message).chain(other).collect()
     }
 
-    /// Returns true if `message` goes to the client. The client is the failed command if that is
-    /// one of the two ends. Otherwise it is the end that sent the first message.
+    /// Returns true if `message` goes to the client side of its exchange. If either side is the
+    /// failed command, that side is the client. Otherwise the client is the side that sent first.
     fn is_response(&self, message: &Message<'_>) -> bool {
         let ends = [message.from, message.to];
         if self.index.violation.property != ASSERTIONS && ends.contains(&self.node) {

@@ -36,8 +36,8 @@ const FEW_FAULTS: usize = 5;
 const FEW_OPERATIONS: usize = 15;
 /// A feature is rare if at most this many events have it.
 const RARE: usize = 8;
-/// For real programs, the maximum number of messages shown per operation: first for an operation
-/// that went wrong, then for a mere witness.
+/// For real programs, the maximum number of messages shown per operation, as (limit for an
+/// operation that went wrong, limit for a witness operation).
 const OPERATION_MESSAGES_MAX: (usize, usize) = (20, 4);
 
 /// The events of a failure excerpt.
@@ -294,7 +294,7 @@ impl<'a, 'b> Selector<'a, 'b> {
         let loses_data =
             |event: &BufferedEvent| event.kind == EventKind::Crash && notes(event).next().is_some();
         self.propose(Rank::Essential, self.before_focus(loses_data).into_iter().take(2));
-        // The lost writes of a program usually belong to the operation that its crash interrupted.
+        // If a program's crash lost writes, they usually belong to the operation it interrupted.
         if index.has_programs
             && let Some(&crash) = self.before_focus(loses_data).first()
         {
@@ -346,8 +346,8 @@ impl<'a, 'b> Selector<'a, 'b> {
         }
     }
 
-    /// For each declared operation that has no model, proposes its latest call, rarest operation
-    /// first. Such a call can cause a violation without being mentioned in it.
+    /// Proposes for the excerpt the latest call of each declared operation without a model, rarest
+    /// operation first. Such a call can cause a violation that does not mention the call.
     fn propose_declared_operations(&mut self) {
         if !self.index.has_programs {
             return;
@@ -373,8 +373,8 @@ impl<'a, 'b> Selector<'a, 'b> {
         self.propose_split(Rank::Required, Rank::Telling, 3, &latest);
     }
 
-    /// Proposes the messages that real programs exchanged for certain operations: the offending
-    /// operation, the latest ones whose request arrived twice, and the latest witnesses.
+    /// Proposes the messages that real programs exchanged for the offending operation, for the
+    /// latest operations whose request arrived twice, and for the latest witness operations.
     fn propose_operation_messages(&mut self) {
         let index = self.index;
         let mut calls: Vec<_> =
@@ -658,7 +658,7 @@ impl<'a, 'b> Selector<'a, 'b> {
     }
 }
 
-/// Returns true if a message repeats an earlier one that is not known to have succeeded.
+/// Returns true if `message` is a repeat, and the original is not known to have succeeded.
 fn is_retry(index: &EventIndex<'_>, message: &OperationMessage) -> bool {
     message.repeats.is_some_and(|first| {
         matches!(index.folding.fold(first), Fold::Shown | Fold::Detail)

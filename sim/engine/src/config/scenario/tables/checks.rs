@@ -9,7 +9,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// Defines [`Checks`] and its serialized form `ChecksFile`, which also has the keys added later.
+/// Defines [`Checks`] and its serialized form `ChecksFile`. Only `ChecksFile` has fields for the
+/// keys that were added after `Checks` was released.
 macro_rules! checks_tables {
     ($(
         $(#[doc = $doc:literal])* $(#[serde $serde:tt])? $(#[schemars $schemars:tt])?
@@ -131,7 +132,7 @@ checks_tables! {
     pub allow: Vec<Waiver>,
 }
 
-/// The name prefix of the reserved entry in `roles`. [`AddedChecks`] follows it as JSON.
+/// The name prefix of the reserved entry in `roles`. The rest is [`AddedChecks`] as JSON.
 const RESERVED_PREFIX: &str = "\0checks ";
 
 /// The keys of `[checks]` that have no field in [`Checks`].

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::num::NonZeroU64;
 
-/// Defines [`Network`] and its serialized form `NetworkFile`, which also has the keys added later.
+/// Defines [`Network`] and its serialized form `NetworkFile`. Only `NetworkFile` has fields for the
+/// keys that were added after `Network` was released.
 macro_rules! network_tables {
     ($($(#[doc = $doc:literal])* $(#[serde $serde:tt])? pub $field:ident: $Field:ty,)+) => {
         /// `[network]`: the behaviour of the links between nodes and clients.
@@ -86,7 +87,8 @@ network_tables! {
     pub in_flight: InFlightRule,
 }
 
-/// Marks the reserved entry of `links`. Its `from` is this prefix, then the timeout in nanoseconds.
+/// `idle_timeout` is stored as a reserved entry of `links`. That entry's `from` is this prefix,
+/// followed by the timeout in nanoseconds.
 const IDLE_TIMEOUT_PREFIX: &str = "\0idle_timeout ";
 
 impl Network {

@@ -13,7 +13,8 @@ use crate::faults::kinds::{TargetSpec, revision};
 /// (before it) and `2 * n + 1` (after it), and both must fit in a `u64`.
 const STEP_MAX: u64 = i64::MAX as u64;
 
-/// Returns `after_step`, unless `past` and `at` make it count simulator steps, not node steps.
+/// Returns `after_step` if it counts a node's steps. With `past` and `at`, it counts the
+/// simulator's steps instead, and the result is `None`.
 fn node_after_step(fault: &FaultSpec) -> Option<u64> {
     if fault.past.is_some() && fault.at.is_some() { None } else { fault.after_step }
 }

@@ -127,7 +127,7 @@ impl<'a> TableValidator<'a> {
     /// Checks that the nodes are real programs, which the fault kind `kind` requires.
     pub(crate) fn require_programs(&self, kind: &str) -> Result<(), ScenarioError> {
         let info = self.protocol_info();
-        // Only real programs report readiness.
+        // `readiness` identifies real programs: no other nodes report it.
         if info.readiness {
             return Ok(());
         }

@@ -29,8 +29,8 @@ fn fixed_members(selector: Selector<'_>, roster: &Roster) -> Option<Vec<NodeId>>
     }
 }
 
-/// Returns true if `selector` is a kind or zone that every group lists along with other members.
-/// Such an overlap is deliberate: those nodes reach all sides.
+/// Returns true if `selector` is a kind or zone that appears in every group, and is never a group's
+/// only entry. Such an overlap is deliberate: the selected nodes reach all sides.
 fn is_shared_set(text: &String, selector: Selector<'_>, groups: &[Vec<String>]) -> bool {
     matches!(selector, Selector::Kind(_) | Selector::Zone(_))
         && groups.iter().all(|group| group.len() > 1 && group.contains(text))

@@ -27,7 +27,7 @@ pub(super) struct CycleDetector {
     sequence: VecDeque<u32>,
 }
 
-/// An action of the participants that have one role.
+/// An action, shared by all participants that performed it in the same role.
 #[derive(Debug)]
 struct Action {
     role: String,

@@ -1,6 +1,6 @@
-//! Probes the clients that have no response at the end of a run, but have not yet waited for all of
+//! Probes the clients that are still waiting at the end of a run, but have waited for less than
 //! `progress_within`. The cause may be one lost message or a deadlock. To tell which, each such
-//! client retries its last operation for the remaining time.
+//! client retries its last operation for the rest of `progress_within`.
 //!
 //! Invariant: these probes run after the outcome is built, and affect only the progress verdict.
 //! They are in no trace, digest or history, where a repeated write could mislead other checks.
@@ -60,7 +60,7 @@ impl Core {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Probes the suspects, and then restores the records that callers read after a run.
+    /// Probes the suspects. Then restores the history and the other records that probing changed.
     #[cold]
     pub(in crate::sim) fn probe_progress(&mut self) -> ProbeResult {
         let operations = self.operations.history.operations.clone();
