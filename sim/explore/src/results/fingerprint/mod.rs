@@ -108,7 +108,7 @@ pub(crate) fn fault_kinds(
     faults_before_violation(plan, violation, run).map(|(fault, _)| fault.kind().name()).collect()
 }
 
-/// Describes the step at which a violation appears, as [step kind, message kind, node's new role].
+/// Describes the step at which a violation appears, as (step kind, message kind, node's new role).
 /// Returns `None` for a missed deadline, which has no such step.
 pub(crate) fn last_step<'a>(
     violation: &Violation,
