@@ -143,7 +143,7 @@ fn step_name(step: &Datum) -> Option<&str> {
 fn is_same_step(invoked: &Datum, completed: &Datum) -> bool {
     let (Some([name, own @ ..]), Some([other, rest @ ..])) = (invoked.list(), completed.list())
     else {
-        // Decoding reports a malformed step, with a better message.
+        // Accept a malformed step here. The decoder rejects it and says what is wrong with it.
         return true;
     };
     if name != other {

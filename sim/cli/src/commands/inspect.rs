@@ -32,7 +32,7 @@ pub(crate) struct InspectArgs {
     #[arg(long, value_name = "EVENT|TIME", value_parser = parse_moment)]
     #[arg(help_heading = heading::SELECTION)]
     at: Option<Moment>,
-    /// Inspect only this node. A command runs on the event's node by default.
+    /// Inspect only this node. By default, COMMAND runs on the node where the event occurred.
     #[arg(long = "node", value_name = "NAME", help_heading = heading::SELECTION)]
     nodes: Vec<String>,
     /// Write the cores and files to this directory, in place of an earlier dump.
@@ -47,7 +47,8 @@ pub(crate) struct InspectArgs {
     #[arg(long, value_name = "TIME", default_value_t = DEFAULT_COMMAND_TIMEOUT)]
     #[arg(requires = "command", help_heading = heading::EXECUTION)]
     timeout: Span,
-    /// Run this command on the node instead, and pass on its output and exit code.
+    /// Run this command on the node instead of writing a dump. Its output and exit code become
+    /// squall's.
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
 }

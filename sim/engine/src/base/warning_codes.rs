@@ -74,17 +74,17 @@ warning_codes! {
     /// The scenario has faults, but none of them took effect. Allowing this code also allows
     /// `unused-faults`.
     NoFaults = "no-faults", Vacuous;
-    /// A fault in `[[faults]]` never took effect, or the scenario prevents a kind of fault in
-    /// `[chaos]`.
+    /// A fault in `[[faults]]` never took effect, or the scenario's settings prevent a kind of
+    /// fault that `[chaos]` requests.
     UnusedFaults = "unused-faults", Warning;
-    /// The protocol has clients, but `cluster.clients` is omitted. This is only a warning if more
-    /// than the clients' history is checked.
+    /// The protocol has clients, but `cluster.clients` is omitted. This is downgraded to a warning
+    /// if the scenario has other checks, or does not check the clients' history.
     NoClients = "no-clients", Vacuous;
     /// No operation succeeded.
     NoOperations = "no-operations", Vacuous;
-    /// No read succeeded. This is only a warning if clients invoked none.
+    /// No read succeeded. This is downgraded to a warning if clients invoked no reads.
     NoReads = "no-reads", Vacuous;
-    /// No write succeeded. This is only a warning if clients invoked none.
+    /// No write succeeded. This is downgraded to a warning if clients invoked no writes.
     NoWrites = "no-writes", Vacuous;
     /// One kind of operation never succeeded. The runs are vacuous if the model declares no
     /// `READS`.
@@ -92,17 +92,18 @@ warning_codes! {
     /// All operations ended before the first fault, or none succeeded until the last fault had
     /// ended.
     IdleClients = "idle-clients", Warning;
-    /// A property was never checked, or one in `checks.eventually` had no calm. This is only a
-    /// warning if the scenario checks nothing.
+    /// A property was never checked. For example, `checks.eventually` lists it, but the scenario
+    /// has no calm. A scenario that has no checks at all gets this code as a warning.
     UncheckedProperties = "unchecked-properties", Vacuous;
     /// A measure has a bound, but no samples.
     NoSamples = "no-samples", Vacuous;
     /// Real programs had no traffic, and no client, command or assertion checked them. Add
-    /// `--request` or a driver. This is only a warning if `checks.sometimes` has more than
-    /// `restart`.
+    /// `--request` or a driver. This is downgraded to a warning if `checks.sometimes` lists
+    /// anything besides `restart`.
     NoPackets = "no-packets", Vacuous;
-    /// A route of a server has only failed since the faults ended, or a port did not accept
-    /// squall's connection after the run. `checks.responds_within` makes that a violation.
+    /// A server did not recover. One of its routes kept failing after the faults ended, or a port
+    /// did not accept squall's connection after the run. `checks.responds_within` makes that a
+    /// violation.
     IdleNodes = "idle-nodes", Warning;
     /// No longer reported: a real program kept printing the same line.
     RepeatedLines = "repeated-lines", Retired;
@@ -116,18 +117,19 @@ warning_codes! {
     UnreadAssertions = "unread-assertions", Warning;
     /// A real program uses a version of an Antithesis SDK that can drop assertions.
     OutdatedSdk = "outdated-sdk", Warning;
-    /// Several nodes had the role that a fault selects, and none had the highest `term` or `epoch`.
-    /// The fault took the first.
+    /// Several nodes had the role that a fault selects. They tied on `term` or `epoch`, so the
+    /// fault selected the first of them.
     AmbiguousRole = "ambiguous-role", Warning;
     /// No longer reported: a real program had long polls or event streams.
     LongPolls = "long-polls", RetiredNote;
-    /// No request of the load succeeded, an entry of `checks.requests` never did, or a published
-    /// port only returned server errors. The row `requests` shows what they got.
+    /// Requests never succeeded. This applies to the whole load, to an entry of `checks.requests`,
+    /// or to a published port that returned only server errors. The row `requests` shows the
+    /// responses.
     NoSuccessfulRequests = "no-successful-requests", Vacuous;
     /// No driver ever finished, so the drivers checked nothing.
     NoFinishedDrivers = "no-finished-drivers", Vacuous;
-    /// A route or an ordinary test fails in the same run without faults too, so its recovery has
-    /// no verdict.
+    /// A route or an ordinary test fails even without faults. squall therefore cannot tell whether
+    /// it recovers from them.
     FailsWithoutFaults = "fails-without-faults", Vacuous;
     /// A published port never responded, or only with a 4xx. `--request` names a better request.
     UnservedRoute = "unserved-route", Warning;
@@ -157,9 +159,10 @@ warning_codes! {
     /// A real program never became ready while half or more of the nodes of a kind were permanently
     /// down.
     ReadinessUnchecked = "readiness-unchecked", Warning;
-    /// Operations did not succeed after the faults, but `checks.recovers_within` could not decide:
-    /// nodes were permanently down, or `convergent` forbids further operations. Or
-    /// `checks.responds_within` had too few requests for a route; a driver with `every` sends more.
+    /// A recovery check has no verdict. `checks.recovers_within` has none if operations did not
+    /// succeed after the faults, but nodes were permanently down or `convergent` forbids further
+    /// operations. `checks.responds_within` has none if a route had too few requests; a driver with
+    /// `every` sends more.
     RecoveryUnchecked = "recovery-unchecked", Warning;
     /// A process ended and was not replaced, and the scenario does not say whether it was the
     /// server. Set `ready.port`, or start the server with `exec`.
@@ -187,11 +190,11 @@ warning_codes! {
     RefusedSyscall = "refused-syscall", Warning;
     /// A real program uses a feature that squall does not control, so runs of one seed can differ.
     NotRepeatable = "not-repeatable", Warning;
-    /// A real program stores to large mapped files, so a power loss keeps only sampled versions of
-    /// their unsynced pages.
+    /// A real program writes to large memory-mapped files. squall records only some versions of
+    /// their unsynced pages, so a power loss cannot produce every possible state.
     SampledStores = "sampled-stores", Warning;
-    /// A real program syncs files outside `volumes`, where a boot resets them or disk faults leave
-    /// them alone.
+    /// A real program syncs files outside `volumes`. Either each boot resets those files, or disk
+    /// faults do not affect them.
     SyncOutsideVolume = "sync-outside-volume", Warning;
     /// A yield point is in a very long loop. If the point is inside a spin lock, other threads
     /// starve.
@@ -220,8 +223,8 @@ warning_codes! {
     /// A real program read a certificate that is not yet valid on the run's date. Set
     /// `clocks.start`.
     FutureCertificate = "future-certificate", Warning;
-    /// A false `assume` ended a run without a verdict. This is only a warning unless more than half
-    /// of the runs were discarded.
+    /// A false `assume` discarded a run, which then has no verdict. This is downgraded to a warning
+    /// if at most half of the runs were discarded.
     DiscardedRuns = "discarded-runs", Vacuous;
 }
 

@@ -330,8 +330,8 @@ impl Core {
         self.last_event
     }
 
-    /// Returns the number of steps at the current time since the last event. Informational events
-    /// are ignored, because a pinned plan omits them.
+    /// Returns how many steps in a row have produced no event. The count restarts when time
+    /// advances. Informational events do not restart it, because a pinned plan omits them.
     #[inline]
     pub(super) fn silent_steps(&self) -> i64 {
         let (position, steps) = self.silence;

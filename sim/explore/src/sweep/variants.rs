@@ -93,9 +93,10 @@ fn is_same_bug(
         return needs.is_detected_late && other_needs.is_detected_late
             || !needs.last_steps.is_disjoint(&other_needs.last_steps);
     }
-    // Ignore a history checker's reason code, which depends on what clients happened to observe.
-    // Two groups are one bug if they need the same kinds of lost message. Needing the same kinds of
-    // fault is not specific enough.
+    // One bug can give a history checker different reason codes, depending on what clients
+    // observed. So groups that violate the same consistency property are still one bug if they need
+    // the same kinds of message to be lost in order to fail. Groups that need faults are not merged
+    // this way, because a fault's kind says too little about the bug.
     let property = property_of(one);
     (Consistency::from_name(property).is_some() || property == ISOLATION.name)
         && property == property_of(other)

@@ -46,15 +46,15 @@ pub(crate) struct Config {
     /// `http`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) port: Option<u16>,
-    /// The workload of `lines` clients, or the model of `operations`. Default: the register, set
-    /// and lock operations that `workload.mix` selects.
+    /// The workload that `lines` clients run. With `operations`, it is the model that checks their
+    /// results. Default: the register, set and lock operations that `workload.mix` selects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) workload: Option<Workload>,
     /// The operations that clients invoke, by name. They replace the workload's own.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) operations: Declarations,
-    /// A source file beside the scenario, whose comments `squall:operation NAME = { … }` are added
-    /// to `operations`.
+    /// A source file that declares more `operations`. The path is relative to the scenario file.
+    /// Each declaration is a comment of the form `squall:operation NAME = { … }`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) operations_from: Option<String>,
     /// When the run's clock starts. With `ready`, the workload and the faults wait until all
@@ -178,12 +178,12 @@ pub struct Limits {
     /// each syscall. Default: 0%.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stall: Option<Ratio>,
-    /// Until the calm, a thread stalls at each syscall stack or log line that its process has not
-    /// reached for this long. Default: no such stalls.
+    /// Stalls threads at rare sites, until the calm. A site is a syscall's call stack or a log
+    /// line. It is rare if the process has not reached it for this long. Default: no such stalls.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stall_rare: Option<NonZeroSpan>,
-    /// From readiness until the calm, one thread at a time stalls for up to this long, equally
-    /// often before each kind of syscall. Default: no such stalls.
+    /// Stalls one thread at a time for up to this long. Stalls occur equally often before each kind
+    /// of syscall, from when the program is ready until the calm. Default: no such stalls.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stall_even: Option<NonZeroSpan>,
     /// Threads stall for up to this long at a random subset of their atomic instructions, channel
@@ -197,7 +197,8 @@ pub struct Limits {
     /// The maximum duration of a thread stall. Default: 2ms.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_stall: Option<NonZeroSpan>,
-    /// Functions at whose start `preempt` and `stall` apply too, for races without a syscall.
+    /// Functions at whose entry a thread can be preempted or stalled. `preempt` and `stall` set the
+    /// probability. Use this to find races in code that makes no syscall.
     #[serde(skip_serializing_if = "is_default")]
     pub preempt_at: CodePoints,
     /// Functions or instructions at which a thread yields, for loops that spin without a syscall.

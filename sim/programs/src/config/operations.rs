@@ -27,7 +27,8 @@ pub(crate) struct Declaration {
     /// Whether a repeated request takes effect only once. Clients then retry it.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) idempotent: bool,
-    /// The operation that must find what this one has acknowledged, at the end of the run.
+    /// The operation that reads back what this one wrote. It runs at the end of the run, and must
+    /// find the data of the acknowledged writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) read_back: Option<String>,
     /// With the client `redis`: the words of a command, such as `["INCRBY", "total", "{value}"]`.
@@ -58,7 +59,7 @@ pub(crate) struct Declaration {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Argument {
-    /// One of `workload.keys` names.
+    /// A random key name. `workload.keys` sets the number of keys.
     Key,
     /// An integer that no other operation of the run has.
     Unique,

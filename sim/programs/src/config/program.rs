@@ -26,8 +26,9 @@ pub(crate) struct Program {
     #[serde(deserialize_with = "environment::deserialize")]
     #[schemars(with = "BTreeMap<String, environment::EnvironmentValue>")]
     pub(crate) environment: BTreeMap<String, String>,
-    /// The variables that commands get from squall's own environment. Plans store no values.
-    /// With `NAME=PADDING`, an unset variable is replaced by an unused one of that size.
+    /// The variables that commands inherit from squall's own environment. Plans do not store their
+    /// values. If the entry is `NAME=PADDING` and `NAME` is unset, commands get a dummy variable of
+    /// the same size as the entry.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) inherit: Vec<String>,
     /// The time that a packet takes from the node to itself. Default: 0s.
@@ -77,8 +78,8 @@ pub(crate) struct Program {
     /// Replaces the image's `ENTRYPOINT`, and discards its `CMD`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) entrypoint: Option<Vec<String>>,
-    /// Replaces the image's `WORKDIR`. Without an image, it is a directory of the host in which
-    /// commands start, and whose changes stay on the node.
+    /// Replaces the image's `WORKDIR`. Without an image, this is the host directory in which
+    /// commands start. Changes to it are visible only on the node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) working_dir: Option<String>,
     /// The directories of the image that are on the node's disk, besides its own `VOLUME`s.
@@ -99,8 +100,8 @@ pub(crate) struct Program {
     /// `files` below them stay writable unless they are listed too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) read_only: Vec<String>,
-    /// Whether the image's `HEALTHCHECK` is the default of `ready`, and `ready` must hold
-    /// again at the end of a run. Default: true.
+    /// Whether to check the program's health. If true, `ready` defaults to the image's
+    /// `HEALTHCHECK`, and must hold again at the end of a run. Default: true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) healthcheck: Option<bool>,
     /// The signal with which a `restart` fault stops the program. Default: the image's, or SIGTERM.
@@ -119,7 +120,8 @@ pub(crate) struct Program {
     /// A fixed IPv4 address for the only node of this kind.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<Ipv4Addr>,
-    /// The kind whose first node shares its ports and its loopback interface with this one.
+    /// Makes this node a sidecar of the given kind. It shares ports and the loopback interface with
+    /// the first node of that kind.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sidecar_of: Option<String>,
     /// The directory on the node that has Antithesis test templates, or `""` for none. Default:
@@ -133,12 +135,12 @@ pub(crate) struct Program {
     /// Whether `command` is an ordinary test, which runs like a driver with `test`.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) test: bool,
-    /// The beginnings of the HTTP targets and gRPC methods whose responses may never come or end,
-    /// such as `/events`. They are exempt from `checks.responds_within`.
+    /// Routes that are exempt from `checks.responds_within`, because their responses may never come
+    /// or end. Each is a prefix of an HTTP target or gRPC method, such as `/events`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) long_polls: Option<Vec<String>>,
-    /// The beginnings of the HTTP targets and gRPC methods of this server that
-    /// `checks.responds_within` also checks for requests from other programs, such as `/` for all.
+    /// Routes on which `checks.responds_within` also checks requests from other programs. Each is a
+    /// prefix of an HTTP target or gRPC method of this server, such as `/` for all.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) routes: Vec<String>,
 }

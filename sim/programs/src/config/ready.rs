@@ -18,7 +18,7 @@ pub(crate) struct Ready {
     /// The program is ready when a `GET` of this path on `port` returns a status from 200 to 399.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) http: Option<String>,
-    /// Whether the request of `http` goes to 127.0.0.1, and does not come from outside the node.
+    /// Whether the `http` probe connects to 127.0.0.1. Otherwise it comes from outside the node.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) loopback: bool,
     /// The program is ready when this command exits with status 0 on its node.

@@ -11,8 +11,9 @@ use squall_tracer::ipc::{Input, NetworkEvent, Request, Response, Warning};
 /// The maximum number of (node, unresolved name) pairs that a run records.
 const MAX_NAMES: usize = 256;
 
-/// A not-yet-valid certificate in this directory causes no warning, except in a container. HAProxy
-/// loads every certificate here, including the one that Debian's `ssl-cert` creates for the host.
+/// Certificates in this host directory are exempt from the `future-certificate` warning, because
+/// HAProxy loads them all, even the one that Debian's `ssl-cert` creates for the host. A container
+/// has its own directory, which is not exempt.
 const HOST_TRUST_STORE: &str = "/etc/ssl/certs/";
 
 #[derive(Default)]

@@ -107,8 +107,8 @@ impl Disk {
             _ => Some((Sequence::default(), 0)),
         };
         let Some((sequence, end)) = cut else { return FileOutcome { size, writes } };
-        // On ext4, the file size can extend past the tear. It includes all bytes of the torn write
-        // that fall into the write's last surviving page.
+        // On ext4, the file size can extend past the tear. The size covers the torn write up to the
+        // end of the last page that survives, even if only part of that page does.
         let started = writes.iter().filter(|it| it.sequence == sequence && it.offset < end);
         let size = match self.model {
             FilesystemModel::Ext4 => started.map(Write::implied_size).fold(size, u64::max),

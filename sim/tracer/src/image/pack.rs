@@ -149,8 +149,8 @@ impl Layer {
         Ok(())
     }
 
-    /// Writes the entries that exist, and returns the files that were packed with their contents.
-    /// If `owners` is `None`, all entries belong to the user who runs the archive.
+    /// Writes the entries that exist to the tar file `to`. Returns the files whose contents it
+    /// stored. If `owners` is `None`, every entry gets uid 0, which maps to the user of the run.
     fn write(self, to: &Path, owners: Option<Vec<Ownership>>) -> io::Result<Vec<PathBuf>> {
         let (mut file, mut packed) = (File::create(to)?, Vec::new());
         let mut layer = Builder::new(&mut file);

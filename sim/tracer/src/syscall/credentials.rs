@@ -29,8 +29,8 @@ pub(crate) fn changes_ids(number: i64) -> bool {
 pub(super) fn change_ids(cx: &mut Context<'_>) -> Handled {
     if cx.is_root()? {
         if cx.call.number == libc::SYS_setgroups {
-            // Fake success, since the kernel refuses even an empty group list. A later call such as
-            // `setgid` ends the run instead, because its argument shows which id is needed.
+            // The kernel refuses even an empty group list, so fake success. If the program needs
+            // another id, a later call such as `setgid` ends the run and can name that id.
             return ok(0);
         }
         let count = SYSCALLS.iter().find(|it| it.0 == cx.call.number).map_or(0, |it| it.1);

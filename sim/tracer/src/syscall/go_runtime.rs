@@ -13,7 +13,7 @@ pub(super) const MONITOR_SLEEP: u64 = 20_000;
 /// twice within one syscall to retake that thread's processor (P). If another processor is idle,
 /// the monitor then waits for 10 ms.
 const SHORT_SLEEPS: u32 = 2;
-/// The monitor's sleep while a thread may hold a processor in a syscall.
+/// How long `sysmon` sleeps while a thread is in a syscall that can keep its processor (P) busy.
 const MONITOR_BUSY: u64 = MILLISECOND;
 /// The monitor's sleep while it may have to preempt a goroutine, or to poll the network.
 const MONITOR_IDLE: u64 = 10 * MILLISECOND;

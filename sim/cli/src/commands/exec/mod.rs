@@ -54,17 +54,18 @@ pub(crate) struct ExecArgs {
     /// Stall no thread.
     #[arg(long, conflicts_with = "max_stall", help_heading = heading::SEARCH)]
     no_stalls: bool,
-    /// Let a spinning thread yield at a function, at the point that a hang suggests, or at
-    /// `{sync}`, which is every synchronisation site.
+    /// Let a spinning thread yield at this point. Give a function, the point that a hang report
+    /// suggests, or `{sync}` for every synchronisation site.
     #[arg(long, value_name = "POINT", help_heading = heading::SEARCH)]
     yield_at: Vec<String>,
     /// Delay each packet between the command's own sockets by this long.
     #[arg(long, value_name = "TIME", help_heading = heading::SEARCH)]
     loopback_latency: Option<String>,
-    /// Set a variable, or take its current value, and store that value in repros.
+    /// Set an environment variable, and store its value in repros. NAME alone uses the variable's
+    /// current value.
     #[arg(long = "env", value_name = "NAME[=VALUE]", help_heading = heading::FILES)]
     variables: Vec<String>,
-    /// Let what the command writes to this path in the working directory reach the host.
+    /// Copy this output of the command to the host. The path must be in the working directory.
     #[arg(long = "output", value_name = "PATH", help_heading = heading::FILES)]
     outputs: Vec<String>,
     /// The directory for repros; by default ~/.cache/squall/exec.

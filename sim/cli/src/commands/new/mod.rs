@@ -26,7 +26,8 @@ pub(crate) struct NewArgs {
     /// Write a scenario for the services of this Compose file instead, beside that file.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["path", "squall", "program", "port"])]
     compose: Option<PathBuf>,
-    /// Write a client program and its scenario instead, into NAME or else squall-client.
+    /// Write a client program and its scenario instead. They go into the directory NAME, by default
+    /// squall-client.
     #[arg(long, value_name = "LANGUAGE")]
     #[arg(conflicts_with_all = ["squall", "program", "compose", "port"])]
     client: Option<client::Language>,

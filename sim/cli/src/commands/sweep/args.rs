@@ -44,8 +44,8 @@ pub(crate) struct SweepArgs {
     #[arg(value_parser = clap::value_parser!(u32).range(..=i64::from(BOUND_MAX)))]
     #[arg(help_heading = heading::SEARCH)]
     pub(super) bound: Option<u32>,
-    /// An exhaustive search that only crashes these nodes (n1,n3, a node kind, or all), before each
-    /// disk operation and each send. Lists the result at each point.
+    /// Search exhaustively, with crashes as the only fault. Crashes these nodes (n1,n3, a node
+    /// kind, or all) before each disk operation and each send, and lists the result at each point.
     #[arg(long, value_name = "NODES", conflicts_with = "strategy")]
     #[arg(help_heading = heading::SEARCH)]
     pub(super) crash_points: Option<String>,
@@ -53,8 +53,8 @@ pub(crate) struct SweepArgs {
     /// by default 64. With 0, only kills are tried.
     #[arg(long, value_name = "N", help_heading = heading::SEARCH)]
     pub(super) crash_states: Option<u32>,
-    /// In an exhaustive search of real programs: also try the crash states whose disk and
-    /// acknowledged operations equal those of an earlier one.
+    /// In an exhaustive search of real programs: also try duplicate crash states. A duplicate has
+    /// the same disk and the same acknowledged operations as an earlier state.
     #[arg(long, help_heading = heading::SEARCH)]
     pub(super) keep_duplicates: bool,
     /// Exit with 1 on any warning that checks.allow does not list.

@@ -51,8 +51,8 @@ struct BudgetFile {
     /// Maximum number of nodes that are cut off from the best-connected node, in either direction.
     #[serde(skip_serializing_if = "Option::is_none")]
     cut: Option<Nodes>,
-    /// Number of nodes per kind that `[chaos]` may affect even if they are not a minority. Default:
-    /// 1 for `programs` and `maelstrom`, otherwise 0.
+    /// A minimum for the default budget. `[chaos]` may affect this many nodes of each kind, even if
+    /// they are not a minority. Default: 1 for `programs` and `maelstrom`, otherwise 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     at_least: Option<u32>,
     /// The nodes and kinds of node that `[chaos]` never targets. Their peers can still fail.

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 pub struct Address {
     /// How long a node stays down.
     pub down: SpanRange,
-    /// How long after a node's start its name still has the old address.
+    /// How long a node's name still resolves to the old address after the node has restarted.
     pub dns_delay: SpanRange,
     /// Whether a connection to the old address fails after 3s, as on a Docker bridge.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -145,7 +145,7 @@ pub struct ChaosAddress {
     pub every: Span,
     /// How long a node stays down.
     pub down: SpanRange,
-    /// How long after a node's start its name still has the old address.
+    /// How long a node's name still resolves to the old address after the node has restarted.
     #[serde(default)]
     pub dns_delay: SpanRange,
     /// Whether a connection to the old address fails after 3s, as on a Docker bridge.

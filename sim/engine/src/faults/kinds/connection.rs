@@ -194,9 +194,9 @@ pub struct ChaosConnection {
     /// The port on which the connections were accepted. Default: any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<NonZeroU16>,
-    /// The share of seeds in which each of these faults drops all connections of its node, as a NAT
-    /// does when it loses its table. Those runs have them twice as often, and no other chaos,
-    /// because a restart would hide the damage. Default: 0%.
+    /// The share of seeds that simulate a NAT losing its table. In those runs, each fault drops all
+    /// connections of its node, and faults occur twice as often. Other chaos is disabled, because a
+    /// restart would hide the damage. Default: 0%.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drop_all: Option<Ratio>,
 }

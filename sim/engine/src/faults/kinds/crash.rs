@@ -57,8 +57,9 @@ pub struct BeforeSync {
     pub nth: Option<u64>,
     /// The longest delay, after which the fault begins anyway.
     pub within: Span,
-    /// Whether to prefer the sync of an append that crosses a block boundary, where ext4 can end a
-    /// file. `nth` then applies only to the last quarter of `within`, in which any sync counts.
+    /// Whether to prefer the sync of an append that crosses a block boundary. After a power loss,
+    /// ext4 can end the file at that boundary. If no such sync occurs in the first three quarters
+    /// of `within`, the fault waits for the `nth` sync of any kind from then on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub across_blocks: bool,
 }

@@ -162,8 +162,8 @@ fault_kinds! {
         membership: Membership,
     }
     added common {
-        /// With `crash`, `restart` or `membership`: 0 selects the behaviour of the first releases,
-        /// which their repros need. Default: 1.
+        /// With `crash`, `restart`, `wipe` or `membership`: 0 selects the behaviour of the first
+        /// releases, which their repros need. Default: 1.
         revision: u32,
         /// With `crash`: delays the fault until one of its nodes is about to sync.
         before_sync: BeforeSync,

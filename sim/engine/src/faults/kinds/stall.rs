@@ -38,7 +38,7 @@ pub enum SyscallClass {
     Network,
 }
 
-/// Delays a fault until one of its nodes stalls at a rare site of its program, which needs
+/// Delays a fault until one of its nodes stalls at a rare site. The node's program must set
 /// `limits.stall_rare`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

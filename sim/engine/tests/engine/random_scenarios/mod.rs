@@ -117,8 +117,8 @@ fn check_scenario(
     // Skipped faults count towards the event limit. A pinned plan omits them, so its run gets
     // further before it hits the limit.
     let hit_event_limit = matches!(outcome.ending, Ending::OutOfSteps(_));
-    // A missed deadline ends a run at the next event. If that event is a skipped fault, the pinned
-    // run lacks it and ends later.
+    // A missed deadline is detected at the next event, which may be a skipped fault. A pinned plan
+    // omits skipped faults, so its run detects the violation later and has another digest.
     let ended_at_skip = outcome.violation().is_some()
         && outcome
             .strikes

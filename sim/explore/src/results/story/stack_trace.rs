@@ -118,7 +118,8 @@ fn find_end(lines: &[&str], first_frame: usize) -> usize {
         // Python prints the exception after its frames.
         let is_message = !is_indented(line) && std::mem::take(&mut expects_message);
         expects_message |= line.trim_start().starts_with("File \"");
-        // An adjacent header starts a new trace. Python chains tracebacks with a connective line.
+        // A header right after the trace's last line starts a new trace. A chained Python traceback
+        // does not, because a line such as "During handling ..." precedes its header.
         let is_next_trace = is_header(line) && !is_indented(line) && at == end;
         if !is_message && (is_next_trace || !is_joining_line(lines, at)) {
             break;

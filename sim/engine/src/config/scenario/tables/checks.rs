@@ -38,9 +38,10 @@ macro_rules! checks_tables {
             /// For real programs: the ids of assertions whose failures are listed, but fail no run.
             #[serde(skip_serializing_if = "Vec::is_empty")]
             allow_assertions: Vec<String>,
-            /// For `programs`: after the faults and `recovers_within`, each route that drivers used
-            /// successfully must respond within this time, and not only with server errors.
-            /// Default: not checked.
+            /// For `programs`: the time limit for responses after recovery. It applies once the
+            /// faults have ended and `recovers_within` has passed. Each route that drivers used
+            /// successfully must then respond in time, and not only with server errors. Default:
+            /// not checked.
             #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
             #[schemars(with = "Option<NonZeroSpan>")]
             responds_within: Option<Span>,

@@ -155,9 +155,9 @@ pub struct Cluster {
     /// zone.
     #[serde(default, skip_serializing_if = "Zones::is_empty")]
     pub zones: Zones,
-    /// For real programs: the node kind that consists of client programs, which faults and budgets
-    /// treat as clients, or `""` for none. Default: with `client = "lines"`, the kind that receives
-    /// the requests.
+    /// For real programs: the node kind whose programs are clients, or `""` for none. Faults and
+    /// budgets treat those nodes as clients. Default: with `client = "lines"`, the kind that
+    /// receives the requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_kind: Option<String>,
 }
@@ -249,9 +249,9 @@ pub struct Workload {
     /// operation has completed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub one_at_a_time: bool,
-    /// With `closed` arrivals: the interval from the start of an operation to the start of the
-    /// next. Applies if the operation takes no longer than the lower bound. Default: none, or 1 ms
-    /// to 10 ms for client programs.
+    /// With `closed` arrivals: the interval between the starts of a client's operations. It applies
+    /// only after an operation that took no longer than the interval's lower bound. Default: none,
+    /// or 1 ms to 10 ms for client programs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pace: Option<SpanRange>,
     /// How many keys the operations use, for models that have keys.

@@ -25,8 +25,8 @@ macro_rules! network_tables {
         #[serde(rename = "Network", expecting = "struct Network", deny_unknown_fields, default)]
         struct NetworkFile {
             $($(#[doc = $doc])* $(#[serde $serde])? $field: $Field,)+
-            /// After how long without a packet a connection is dropped silently, as by a NAT.
-            /// Default: never.
+            /// How long a connection may be idle. After this time without a packet, it is dropped
+            /// silently, as by a NAT. Default: never.
             #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
             #[schemars(with = "Option<NonZeroSpan>")]
             idle_timeout: Option<Span>,
