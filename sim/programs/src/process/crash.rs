@@ -90,6 +90,12 @@ impl CrashLog {
         explains.then_some(&crash_line.text)
     }
 
+    /// Returns true if the program printed more at a later time than its crash line. It may then
+    /// have survived that crash.
+    pub(super) fn has_later_output(&self) -> bool {
+        self.crash_line.as_ref().is_some_and(|crash_line| crash_line.at < self.last_at)
+    }
+
     /// If a Go runtime error explains an exit at `now`, returns the function in which it occurred.
     pub(crate) fn go_function(&self, now: u64) -> Option<&str> {
         self.crash_line(now)?;

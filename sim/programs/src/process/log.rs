@@ -81,6 +81,16 @@ impl Log {
         }
     }
 
+    /// Like [`Log::describe_output`], but also quotes the last lines if they came later than the
+    /// crash line. A test can recover from a panic on purpose, and then fail for another reason.
+    pub(super) fn describe_command_output(&self, now: u64) -> String {
+        let output = self.describe_output(now);
+        if self.crash.crash_line(now).is_some() && self.crash.has_later_output() {
+            return format!("{output}; {}", self.describe_tail());
+        }
+        output
+    }
+
     pub(super) fn describe_tail(&self) -> String {
         if self.tail.is_empty() {
             return "it printed nothing".to_string();
@@ -105,5 +115,22 @@ impl Display for Excerpt<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let lines: Vec<&str> = self.0.split(SEPARATOR).map(preview::without_timestamp).collect();
         f.write_str(&preview::shorten(&lines.join(SEPARATOR)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_survived_panic_does_not_hide_the_last_lines_of_a_command() {
+        let mut log = Log::default();
+        log.push("panic: on purpose", 0, &BTreeMap::new());
+        assert_eq!(log.describe_command_output(0), "it printed: panic: on purpose");
+        log.push("expected 17", 5, &BTreeMap::new());
+        assert_eq!(
+            log.describe_command_output(5),
+            "it printed: panic: on purpose; its last lines: panic: on purpose / expected 17"
+        );
     }
 }

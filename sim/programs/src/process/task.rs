@@ -58,7 +58,7 @@ impl Task {
             None if is_late => ("timeout", format!("did not end within {}", self.deadline.timeout)),
             None => return None,
         };
-        let problem = format!("{problem}; {}", self.log.describe_output(now.monotonic));
+        let problem = format!("{problem}; {}", self.log.describe_command_output(now.monotonic));
         Some(Err(Failure { reason, problem }))
     }
 }
