@@ -84,9 +84,11 @@ pub(crate) fn verify(
             console.print_title(&format!("{path} · {signature}"))?;
         }
         let packed = repro_file::is_archive(path).then_some(ARCHIVE_NOTE);
+        let recorded_text = repro.origin.text.clone();
         if packed.is_none() && !options.measure {
             scenario_edits::apply(catalogue, subject, &mut repro, console);
         }
+        let has_new_settings = repro.origin.text != recorded_text;
         for note in repro.notes.iter().map(String::as_str).chain(packed) {
             let line = format!("squall: note: {path}: {note}");
             console.eprint_line(&repro_file::escape_newlines(&line));
@@ -95,7 +97,7 @@ pub(crate) fn verify(
         let deadline = clock().saturating_add(time_limit);
         let stop = &|| interrupted() || clock() >= deadline;
         let executor = Executor::new(subject, clock, create_hang_watchdog(timeout));
-        let mut case = Case { path, repro, options, executor, stop };
+        let mut case = Case { path, repro, has_new_settings, options, executor, stop };
         exit = exit.max_severity(if options.measure {
             case.measure(console)?
         } else {
@@ -145,6 +147,8 @@ fn read_failure<'a>(
 struct Case<'a> {
     path: &'a str,
     repro: StoredRepro,
+    /// Whether `repro` has program settings that the file at `path` lacks.
+    has_new_settings: bool,
     options: &'a VerifyArgs,
     executor: Executor<'a>,
     stop: &'a dyn Fn() -> bool,
@@ -216,7 +220,8 @@ impl Case<'_> {
     /// the path of the existing repro.
     fn save(&mut self, failure: &FailedRun) -> Result<String, CliError> {
         let FailedRun { run, is_shrunk, .. } = failure;
-        if run.plan == self.repro.plan
+        if !self.has_new_settings
+            && run.plan == self.repro.plan
             && self.repro.digest == Some(run.report.outcome.digest.to_string())
             && self.repro.has_symptom_of(run)
         {

@@ -109,6 +109,10 @@ fn edited_settings_of_a_program_apply_unless_the_test_has_changed() {
         fs::write(project.0.join("it.toml"), text.replace(old, new)).expect("it is writable");
     };
     project.store_rate(0.5);
+    edit("ticket']", "ticket']\nconfig.programs.node.stop_timeout = '1s'");
+    let text = project.expect("verify it.json", 1, "STILL FAILS");
+    assert!(!text.contains("build again") && !text.contains("run it.json"), "{text}");
+    edit("\nconfig.programs.node.stop_timeout = '1s'", "");
     edit(&format!("{}/ticket", project.0.display()), "sleep', 'infinity");
     let text = project.expect("verify it.json", 0, "has changed in it.toml: node.command");
     // After 30 passes, the 95% upper bound on the failure rate is 1 - 0.05^(1/30).
