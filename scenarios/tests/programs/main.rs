@@ -142,6 +142,7 @@ fn main() -> ExitCode {
         operations::client_declares_operations_in_its_source,
         operations::final_check_reads_the_history,
         operations::wrong_requests_and_pointers_never_pass,
+        operations::events_say_why_a_request_did_not_reach_the_server,
         operations::generated_client_passes_and_finds_a_bad_compaction,
         scaffold::new_command_generates_runnable_scenario_for_program,
     ];

@@ -279,6 +279,11 @@ pub(crate) fn gateway_requests_run_among_those_of_the_etcd_client() {
 }
 
 pub(crate) fn bad_declaration_is_one_error_with_its_line() {
+    let from_port = &CHARGES[CHARGES.find("port = ").expect("the scenario has a port")..];
+    let no_port = (
+        from_port.split_once("\n\n").expect("another table follows").0,
+        "\nworkload = 'counter'\nprograms.shop = { command = ['true'], ports = [8080] }",
+    );
     for (old, new, line, message) in [
         ("\"add\"", "'put'", 13, "no `put`; use one of read, add"),
         ("model = \"read\"", "", 13, "needs another operation with `model = \"read\"`"),
@@ -293,6 +298,7 @@ pub(crate) fn bad_declaration_is_one_error_with_its_line() {
         ("\"unique\"", "{ choice = [] }", 17, "at least one choice"),
         ("\"unique\"", "{ result = 'login' }", 17, "the name of another operation"),
         ("port = 8080\n", "\n", 14, "requests go to port 80, not to 8080"),
+        (no_port.0, no_port.1, 14, "requests go to port 80, not to 8080"),
         ("token =", "value =", 17, "already an argument of the model"),
         ("model = \"add\"", "", 16, "`{value}` is not an argument"),
         ("result = \"/total\"", "args.account = 'key'", 23, "the model takes for one"),
@@ -312,4 +318,17 @@ pub(crate) fn bad_declaration_is_one_error_with_its_line() {
         let project = Project::new("bad", &CHARGES.replace(old, new));
         project.expect("run it.toml", 2, &[&format!("it.toml:{line}:"), message]);
     }
+}
+
+pub(crate) fn events_say_why_a_request_did_not_reach_the_server() {
+    let (calm, _) = CHARGES.split_once("[chaos]").expect("the scenario has chaos");
+    let refusal = "port 8081 refuses the connection";
+    Project::new("refused", calm).expect(
+        "run it.toml --seed 1 --set config.port=8081",
+        1,
+        &[refusal],
+    );
+    let fault = "[[faults]]\nat = '1s'\nnodes = 'shop'\nconnection.action = 'drop'";
+    let project = Project::new("dropped", &format!("{calm}{fault}"));
+    project.expect("run it.toml --seed 1 --events", 0, &["lost: its connection was dropped"]);
 }

@@ -319,7 +319,7 @@ impl Machine {
         (self.state, self.backlog) = (State::Killed, None);
         let mut activity = self.run_kernel(run, vec![Input::Kill]);
         if !self.has_halted {
-            activity.note = Some("killed by SIGKILL; no writes are lost".to_string());
+            activity.note = Some("killed by SIGKILL; no disk writes are lost".to_string());
         }
         activity
     }

@@ -174,6 +174,7 @@ impl NetworkFaults {
             for (id, (active, effects)) in self.active.iter_mut() {
                 *effects += u32::from(match event {
                     NetworkEvent::Broken { fault, .. } => *fault == Some(*id),
+                    NetworkEvent::Discarded => false,
                     _ => matches!(active, Active::Dns(..)),
                 });
             }
@@ -202,6 +203,7 @@ fn describe_event(event: &NetworkEvent, run: &Run) -> Option<String> {
                 format!("the connection from {} to port {port} {change}", name(*peer))
             }
         }
+        NetworkEvent::Discarded => "lost: its connection was dropped".to_string(),
         NetworkEvent::Lookup { name, fails: true, .. } => format!("the lookup of {name} fails"),
         NetworkEvent::Lookup { name, delay: delay @ 1.., .. } => {
             format!("the lookup of {name} takes {}", Span::nanos(*delay))

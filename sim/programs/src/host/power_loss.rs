@@ -54,7 +54,7 @@ pub(super) fn describe_power_loss(losses: &Losses) -> String {
     lost.extend_from_slice(&losses.others);
     let mut note = "power loss".to_string();
     if torn.is_empty() && lost.is_empty() {
-        note += "; no writes are lost";
+        note += "; no disk writes are lost";
     }
     for (label, list) in [("torn", torn), ("lost", lost), ("survived", survived)] {
         if !list.is_empty() {

@@ -145,6 +145,9 @@ impl Connections {
             }
             _ => {
                 connection.is_closed = true;
+                if !connection.is_established {
+                    cx.note(format_args!("port {} refuses the connection", self.port));
+                }
                 connection.deliver_responses(cx, self.client, process, shared);
                 // If the connection was never established, the server cannot have received the
                 // requests, so they are safe to retry.

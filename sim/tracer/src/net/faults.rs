@@ -101,4 +101,7 @@ pub enum NetworkEvent {
     /// A program asked for the IPv4 address of a name that does not exist.
     #[doc(hidden)]
     UnknownName(String),
+    /// Data arrived on a dropped connection, and was discarded.
+    #[doc(hidden)]
+    Discarded,
 }

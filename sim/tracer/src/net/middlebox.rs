@@ -96,7 +96,12 @@ impl Stack {
             return true;
         }
         match action {
-            ConnectionAction::Drop { inbound, .. } if is_inbound => !inbound,
+            ConnectionAction::Drop { inbound, .. } if is_inbound => {
+                if inbound && !packet.payload().is_empty() {
+                    self.fault_events.push(NetworkEvent::Discarded);
+                }
+                !inbound
+            }
             ConnectionAction::Drop { outbound, .. } => !outbound,
             _ => is_inbound || segment.kind == SegmentKind::Reset,
         }

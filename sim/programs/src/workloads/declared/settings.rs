@@ -307,9 +307,12 @@ impl Validator<'_> {
             }
         }
         let target = self.config.target_kind().and_then(|kind| self.config.programs.get(kind));
+        let ready = target.and_then(|program| program.ready.as_ref()?.port);
+        let published = target.iter().flat_map(|program| &program.ports).map(|port| port.get());
+        let ports: Vec<u16> = ready.into_iter().chain(published).collect();
         if (self.config.client, self.config.port) == (Client::Http, None)
-            && let Some(port) = target.and_then(|program| program.ready.as_ref()?.port)
-            && port != 80
+            && let Some(port) = ports.first()
+            && !ports.contains(&80)
         {
             let message = format!("requests go to port 80, not to {port}; set `config.port`");
             return self.error(&["http"], message);
