@@ -35,7 +35,10 @@ pub struct Example {
 /// All built-in models.
 pub const BUILTIN_MODELS: [BuiltinModel; 20] = [
     BuiltinModel::new::<Register>("Register", "a number that is read and written"),
-    BuiltinModel::new::<CasRegister>("CasRegister", "a number, with compare-and-set"),
+    BuiltinModel::new::<CasRegister>(
+        "CasRegister",
+        "a number, with a compare-and-set that answers Swapped or Mismatch",
+    ),
     BuiltinModel::new::<MultiRegister>("MultiRegister", "numbers by key, several keys at a time"),
     BuiltinModel::new::<Kv>("Kv", "numbers by key, with compare-and-set"),
     BuiltinModel::new::<TextKv>("TextKv", "strings by key, with append and compare-and-set"),
