@@ -188,6 +188,8 @@ impl Case<'_> {
             console.print_line(&format!("{label}: {sentence}"))?;
             if let Some(passes) = repro.variants.as_ref().map(FailureRate::required_passes) {
                 console.print_line(&format!("  a fix will need at least {passes} that pass"))?;
+            } else if (self.stop)() {
+                self.note_time_limit(console)?;
             }
         }
         Ok(exit)
@@ -309,7 +311,15 @@ impl Case<'_> {
             let command = format_measure_command(self.path, console);
             console.print_line(&format!("  on a build that has the bug, run: {command}{flags}"))?;
         }
+        if result.verdict == Verdict::OutOfTime {
+            self.note_time_limit(console)?;
+        }
         Ok(exit)
+    }
+
+    fn note_time_limit(&self, console: &mut Console<'_>) -> Result<(), CliError> {
+        let limit = &self.options.time_limit;
+        console.print_line(&format!("  to run more variants, pass a --for longer than {limit}"))
     }
 
     /// If none of the repro's programs has changed, lists them and reminds the user to rebuild.

@@ -93,11 +93,13 @@ fn edit_that_changes_random_numbers_still_fails() {
 
 fn fix_needs_a_rate_and_enough_time() {
     let project = Project::new("fix");
-    project.expect("verify --measure it.json --for 1ns", 4, "too few variants failed");
+    let text = project.expect("verify --measure it.json --for 1ns", 4, "too few variants failed");
+    assert!(text.contains("a --for longer than 1ns"), "{text}");
     project.build(FIX);
     project.expect("verify it.json --for 1ns", 4, "has no failure rate");
     project.store_rate(0.5);
-    project.expect("verify it.json --for 1ns", 4, "time ran out");
+    let text = project.expect("verify it.json --for 1ns", 4, "time ran out");
+    assert!(text.contains("a --for longer than 1ns"), "{text}");
     project.build("-DFAIL=return 2");
     project.expect("verify it.json --for 1ns", 1, "FAILS DIFFERENTLY");
 }
