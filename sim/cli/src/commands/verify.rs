@@ -300,11 +300,7 @@ impl Case<'_> {
             }
             console.print_line(&format!("{}   {again}", paint.bold("again")))?;
         } else if result.verdict == Verdict::Fixed {
-            let risk = 1.0 - FailureRate::CONFIDENCE;
-            let percent = 100.0 * (1.0 - risk.powf(1.0 / f64::from(result.passed)));
-            console.print_line(&format!(
-                "  a rate below {percent:.1}% is still possible; a longer search can reveal a partial fix"
-            ))?;
+            console.print_line(&describe_remaining_risk(result.passed))?;
         } else if result.verdict == Verdict::Unmeasured
             || result.verdict == Verdict::OutOfTime && verify::needs_measuring(&self.repro)
         {
@@ -335,4 +331,13 @@ impl Case<'_> {
         }
         Ok(())
     }
+}
+
+/// Describes the highest failure rate that `passed` passing variants do not rule out.
+fn describe_remaining_risk(passed: u32) -> String {
+    let risk = 1.0 - FailureRate::CONFIDENCE;
+    let percent = 100.0 * (1.0 - risk.powf(1.0 / f64::from(passed)));
+    format!(
+        "  a rate below {percent:.1}% is still possible; a longer search can reveal a partial fix"
+    )
 }
