@@ -61,8 +61,9 @@ pub(crate) fn compiled(source: &str) -> String {
 pub(crate) fn compiled_as(name: &str, source: &str) -> String {
     let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(source);
-    // Another test process may be executing the old file.
-    let partial = program.with_extension(std::process::id().to_string());
+    // Another test may be executing the old file, or compiling the same source.
+    let (process, thread) = (std::process::id(), std::thread::current().id());
+    let partial = program.with_extension(format!("{process}-{thread:?}"));
     let mut compiler = Command::new("cc");
     compiler.args(["-w", "-pthread", "-o"]).arg(&partial).arg(&source).arg("-lrt");
     let status = compiler.status().expect("a C compiler is installed");
