@@ -109,19 +109,24 @@ def measure(start: Callable[[], subprocess.Popen[bytes]], limit: float) -> tuple
     return process.returncode, cpu
 
 
-def classify(target: Target, symptom: str, repro: Path) -> str:
-    """Repeats a failure, stores its transcript beside the repro, and returns the bug it shows."""
-    output = repro.with_suffix(".events")
-    target.start(["run", str(repro), "--events", "--logs"], output).wait()
+def format_transcript(records: list[Record]) -> str:
+    """Returns the events, logs and result of a run, as the patterns of a bug expect them."""
     lines = []
-    for record in read_lines(output):
+    for record in records:
         if record["kind"] == "event":
             lines.append(f"{record['at_ns'] / 1e9:.3f} {record['place']} {record['text']}")
             lines += [f"  {log['node']}: {log['message']}" for log in record.get("logs", [])]
         elif record["kind"] == "run":
             lines += [f"{key} {json.dumps(record[key])}" for key in ("varied", "violation")]
+    return "\n".join(lines) + "\n"
+
+
+def classify(target: Target, symptom: str, repro: Path) -> str:
+    """Repeats a failure, stores its transcript beside the repro, and returns the bug it shows."""
+    output = repro.with_suffix(".events")
+    target.start(["run", str(repro), "--events", "--logs"], output).wait()
+    transcript = format_transcript(read_lines(output))
     output.unlink()
-    transcript = "\n".join(lines) + "\n"
     repro.with_suffix(".txt").write_text(transcript)
     candidates = [target.bug, *(bug for bug in BUGS.values() if bug.system == target.bug.system)]
     return next((bug.name for bug in candidates if bug.explains(symptom, transcript)), UNKNOWN)

@@ -1,4 +1,4 @@
-"""Reads bugs.toml, the table of systems and their known bugs."""
+"""Reads bugs.toml, the table of systems and their known bugs, and finds.toml."""
 
 import re
 import tomllib
@@ -45,11 +45,11 @@ class Variant:
 class Bug:
     name: str
     system: System
-    report: str
     cause: str
     affected: Variant
     control: Variant | None
     symptom: str
+    report: str | None = None
     evidence: list[str] = field(default_factory=list)
     unless: list[str] = field(default_factory=list)
     ambiguous: bool = False
@@ -66,11 +66,11 @@ class Bug:
         )
 
 
-def load_bugs() -> dict[str, Bug]:
+def load_bugs(file: str = "bugs.toml") -> dict[str, Bug]:
     table = tomllib.loads((HERE / "bugs.toml").read_text())
     systems = {name: System(name, **keys) for name, keys in table["systems"].items()}
     bugs = {}
-    for name, keys in table["bugs"].items():
+    for name, keys in tomllib.loads((HERE / file).read_text())["bugs"].items():
         keys["system"] = systems[keys["system"]]
         keys["affected"] = Variant(keys["affected"])
         keys["control"] = Variant(**keys["control"]) if "control" in keys else None
