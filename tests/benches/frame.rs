@@ -7,6 +7,8 @@ use cpu_time::ThreadTime;
 use squall_engine::ids::EventId;
 use squall_engine::scenario::Document;
 use squall_engine::subject::{Planner, ProtocolSubject, Subject};
+use squall_explore::RunHandles;
+use squall_explore::job::Job;
 use squall_explore::repro::Origin;
 use squall_explore::sweep::{Finding, KnownFailures};
 use squall_protocols::raft::Raft;
@@ -59,9 +61,16 @@ fn bench_open() {
 struct TraceOnly;
 
 impl Backend for TraceOnly {
-    fn with_runner(&self, _: &Recording, _: &Origin, _: &mut dyn FnMut(&mut dyn Runner)) {}
+    fn with_runner(
+        &self,
+        _: &Recording,
+        _: &Origin,
+        _: &RunHandles,
+        _: &mut dyn FnMut(&mut dyn Runner),
+    ) {
+    }
 
-    fn load(&self, _: &Path) -> Result<LoadedRepro, String> {
+    fn load(&self, _: &Path, _: &Job) -> Result<LoadedRepro, String> {
         Err("no sweep is open".to_string())
     }
 

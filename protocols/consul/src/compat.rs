@@ -1,6 +1,7 @@
 //! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
 
 use crate::{Catalogue, Operation};
+use squall::check_histories::alias;
 use squall_shared::watches::Revision;
 
 pub(crate) mod root {
@@ -9,17 +10,9 @@ pub(crate) mod root {
 }
 
 impl Catalogue {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn index_of(&self, operation: &Operation) -> Revision {
-        self.modify_index(operation)
-    }
+    alias! { fn index_of = modify_index(self: &Self, operation: &Operation) -> Revision }
 }
 
 impl Operation {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn blocks_until(&self) -> Option<Revision> {
-        self.min_query_index()
-    }
+    alias! { fn blocks_until = min_query_index(self: &Self) -> Option<Revision> }
 }

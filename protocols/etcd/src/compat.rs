@@ -1,6 +1,7 @@
 //! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
 
 use crate::{KeyRange, Operation, Step, StoreKey, Txn};
+use squall::check_histories::alias;
 
 pub(crate) mod root {
     #[doc(hidden)]
@@ -8,25 +9,13 @@ pub(crate) mod root {
 }
 
 impl KeyRange {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn have(self, name: StoreKey) -> bool {
-        self.contains(name)
-    }
+    alias! { fn have = contains(self: Self, name: StoreKey) -> bool }
 }
 
 impl Operation {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(then: Vec<Step>) -> Operation {
-        Self::from_steps(then)
-    }
+    alias! { fn of = from_steps(then: Vec<Step>) -> Operation }
 }
 
 impl Txn {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn only_reads(&self) -> bool {
-        self.is_read_only()
-    }
+    alias! { fn only_reads = is_read_only(self: &Self) -> bool }
 }

@@ -1,6 +1,7 @@
 //! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
 
 use crate::{KernelBench, Workload};
+use squall::check_histories::alias;
 use std::time::Duration;
 
 pub(crate) mod root {
@@ -9,16 +10,13 @@ pub(crate) mod root {
 }
 
 impl KernelBench {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with(workload: Workload, spares: u32, more: &str) -> KernelBench {
-        Self::with_scenario(workload, spares, more)
-    }
+    alias! { fn with = with_scenario(workload: Workload, spares: u32, more: &str) -> KernelBench }
 }
 
 impl Workload {
-    #[doc(hidden)]
-    pub fn compare(&self, turns: usize, clock: &dyn Fn() -> Duration) -> [f64; 2] {
-        self.compare_throughput(turns, clock)
+    alias! {
+        fn compare = compare_throughput(
+            self: &Self, turns: usize, clock: &dyn Fn(
+        ) -> Duration) -> [f64; 2]
     }
 }

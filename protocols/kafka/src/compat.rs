@@ -1,6 +1,7 @@
 //! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
 
 use crate::{Entry, Leadership, LogPosition, Metadata, Partition};
+use squall::check_histories::alias;
 
 pub(crate) mod root {
     #[doc(hidden)]
@@ -12,23 +13,10 @@ pub(crate) mod root {
 }
 
 impl LogPosition {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn after(self, entry: &Entry) -> LogPosition {
-        self.advance_past(entry)
-    }
+    alias! { fn after = advance_past(self: Self, entry: &Entry) -> LogPosition }
 }
 
 impl Metadata {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(&self, partition: Partition) -> Option<&Leadership> {
-        self.partition_state(partition)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn offsets(&self) -> Partition {
-        self.offsets_partition()
-    }
+    alias! { fn of = partition_state(self: &Self, partition: Partition) -> Option<&Leadership> }
+    alias! { fn offsets = offsets_partition(self: &Self) -> Partition }
 }

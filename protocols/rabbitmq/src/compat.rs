@@ -1,24 +1,15 @@
 //! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
 
 use crate::{Consumer, Queue};
+use squall::check_histories::alias;
 
 impl Consumer {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn at_work_on(&self) -> Option<u64> {
-        self.current_message()
-    }
+    alias! { fn at_work_on = current_message(self: &Self) -> Option<u64> }
 }
 
 impl Queue {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn dead(&self) -> &[crate::queue::Message] {
-        self.dead_letters()
-    }
-
-    #[doc(hidden)]
-    pub fn open(&self) -> impl Iterator<Item = &crate::queue::Message> {
-        self.pending_messages()
+    alias! { fn dead = dead_letters(self: &Self) -> &[crate::queue::Message] }
+    alias! {
+        fn open = pending_messages(self: &Self) -> impl Iterator<Item = &crate::queue::Message>
     }
 }

@@ -1,6 +1,7 @@
 //! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
 
 use crate::{Config, Conflict, Entry, Index, Log, Position, Replica, Server, Service, Term};
+use squall::check_histories::alias;
 use squall::engine::ids::NodeId;
 use squall::engine::protocol::Boot;
 use std::fmt::Display;
@@ -14,50 +15,22 @@ pub(crate) mod root {
 }
 
 impl<O: Display> Log<O> {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn after(&self, conflict: Conflict) -> Index {
-        self.next_index_after_conflict(conflict)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn conflict(&self, previous: Position) -> Option<Conflict> {
-        self.find_conflict(previous)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn cuts(&self) -> (u64, Index) {
-        self.truncations()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn from(&self, first: Index, limit: u64) -> &[Entry<O>] {
-        self.entries_from(first, limit)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(base: Position, entries: Vec<Entry<O>>) -> Log<O> {
-        Self::new(base, entries)
-    }
+    alias! { fn after = next_index_after_conflict(self: &Self, conflict: Conflict) -> Index }
+    alias! { fn conflict = find_conflict(self: &Self, previous: Position) -> Option<Conflict> }
+    alias! { fn cuts = truncations(self: &Self) -> (u64, Index) }
+    alias! { fn from = entries_from(self: &Self, first: Index, limit: u64) -> &[Entry<O>] }
+    alias! { fn of = new(base: Position, entries: Vec<Entry<O>>) -> Log<O> }
 }
 
 impl<S: Service> Replica<S> {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn among(founders: Vec<NodeId>, config: &Config, boot: &Boot) -> Replica<S> {
-        Self::with_members(founders, config, boot)
+    alias! {
+        fn among = with_members(founders: Vec<NodeId>, config: &Config, boot: &Boot) -> Replica<S>
     }
 }
 
 impl<S: Service> Server<S> {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn among(founders: &[NodeId], config: &Config, boot: &Boot) -> Server<S> {
-        Self::with_members(founders, config, boot)
+    alias! {
+        fn among = with_members(founders: &[NodeId], config: &Config, boot: &Boot) -> Server<S>
     }
 }
 

@@ -2,36 +2,21 @@
 
 use crate::{Data, Slot, SlotSet, SlotTable};
 use squall::check_histories::Key;
+use squall::check_histories::alias;
 use squall::engine::ids::NodeId;
 
 impl Data {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn first_of(&self, slot: Slot) -> Option<(Key, u64)> {
-        self.first_in_slot(slot)
-    }
+    alias! { fn first_of = first_in_slot(self: &Self, slot: Slot) -> Option<(Key, u64)> }
 }
 
 impl Slot {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(key: Key) -> Slot {
-        Self::for_key(key)
-    }
+    alias! { fn of = for_key(key: Key) -> Slot }
 }
 
 impl SlotSet {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has(self, slot: Slot) -> bool {
-        self.contains(slot)
-    }
+    alias! { fn has = contains(self: Self, slot: Slot) -> bool }
 }
 
 impl SlotTable {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(&self, node: NodeId) -> SlotSet {
-        self.owned_by(node)
-    }
+    alias! { fn of = owned_by(self: &Self, node: NodeId) -> SlotSet }
 }

@@ -9,6 +9,7 @@ use crate::outcomes::Outcomes;
 use crate::requests::Requests;
 use crate::watches::{Changes, Revision, WatchEvent, Watches};
 use squall::check_histories::AuditedBankOp;
+use squall::check_histories::alias;
 use squall::engine::ids::{LocalTime, NodeId};
 use squall::engine::monitor::{PropertyFailure, World};
 use squall::engine::protocol::{Boot, Protocol, ReplyOf, RequestOf};
@@ -49,16 +50,8 @@ pub(crate) mod watches {
 }
 
 impl<O: Clone> Caller<O> {
-    #[doc(hidden)]
-    pub fn ask(&mut self, operation: O) -> RequestOf<O> {
-        self.start_request(operation)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn beside(boot: &Boot) -> Caller<O> {
-        Self::new_secondary(boot)
-    }
+    alias! { fn ask = start_request(self: &mut Self, operation: O) -> RequestOf<O> }
+    alias! { fn beside = new_secondary(boot: &Boot) -> Caller<O> }
 
     #[doc(hidden)]
     pub fn close<A: Clone>(&mut self, reply: &ReplyOf<A>) -> Option<A> {
@@ -71,25 +64,12 @@ impl<O: Clone> Caller<O> {
         self.is_recipient::<A>(reply)
     }
 
-    #[doc(hidden)]
-    #[must_use]
-    pub fn open(&self) -> Option<&RequestOf<O>> {
-        self.pending()
-    }
+    alias! { fn open = pending(self: &Self) -> Option<&RequestOf<O>> }
 }
 
 impl<K: Copy + Ord> Deadlines<K> {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn due(&self, now: LocalTime) -> Vec<K> {
-        self.expired_keys(now)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_due(&self, key: K, now: LocalTime) -> bool {
-        self.is_expired(key, now)
-    }
+    alias! { fn due = expired_keys(self: &Self, now: LocalTime) -> Vec<K> }
+    alias! { fn is_due = is_expired(self: &Self, key: K, now: LocalTime) -> bool }
 }
 
 impl<K: Copy + Display> LeaseMonitor<K> {
@@ -121,24 +101,12 @@ impl<K: Copy + Display> LeaseMonitor<K> {
 }
 
 impl Ledger {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn all(&self) -> Balances {
-        self.balances()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn shown(&self) -> String {
-        self.format_balances()
-    }
+    alias! { fn all = balances(self: &Self) -> Balances }
+    alias! { fn shown = format_balances(self: &Self) -> String }
 }
 
 impl ListCursors {
-    #[doc(hidden)]
-    pub fn forget(&mut self, node: NodeId) {
-        self.reset(node);
-    }
+    alias! { fn forget = reset(self: &mut Self, node: NodeId) }
 
     #[doc(hidden)]
     pub fn of<I: ExactSizeIterator>(&mut self, node: NodeId, list: I) -> Skip<I> {
@@ -164,18 +132,11 @@ impl<A: Clone> Requests<A> {
         self.failure_reply::<O>(request)
     }
 
-    #[doc(hidden)]
-    pub fn remember(&mut self, reply: &ReplyOf<A>) {
-        self.cache_reply(reply);
-    }
+    alias! { fn remember = cache_reply(self: &mut Self, reply: &ReplyOf<A>) }
 }
 
 impl Transfer {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(operation: &AuditedBankOp) -> Option<Transfer> {
-        Self::from_operation(operation)
-    }
+    alias! { fn of = from_operation(operation: &AuditedBankOp) -> Option<Transfer> }
 }
 
 impl<W> Watches<W> {
@@ -189,8 +150,5 @@ impl<W> Watches<W> {
         self.take_events::<C>(changes, arg2, wants)
     }
 
-    #[doc(hidden)]
-    pub fn forget(&mut self, node: NodeId) {
-        self.close_all(node);
-    }
+    alias! { fn forget = close_all(self: &mut Self, node: NodeId) }
 }

@@ -30,10 +30,16 @@ pub(crate) fn counts(scenario: &Check, measure: &str) -> Vec<u64> {
 }
 
 /// Asserts that the planted-bug scenario `name` violates the property `violated` at `seed`. Also
-/// asserts that 30 seeds pass with the bug disabled.
+/// asserts that the control seeds pass with the bug disabled.
 #[track_caller]
 pub(crate) fn assert_finds_bug<P: Protocol>(name: &str, seed: u64, violated: &str) {
     let scenario = scenario::<P>(&format!("bugs/{name}"));
     scenario.clone().seed(seed).finds(violated);
-    scenario.set("config.bug=none").seeds(0..30).holds();
+    scenario.set("config.bug=none").seeds(0..control_seeds()).holds();
+}
+
+/// `.ci/long controls` raises the number of seeds.
+#[expect(clippy::disallowed_methods, reason = "configures the tests, not a run")]
+fn control_seeds() -> u64 {
+    std::env::var("SQUALL_CONTROL_SEEDS").map_or(5, |count| count.parse().expect("a number"))
 }

@@ -91,7 +91,7 @@ pub(crate) fn services_are_translated_and_other_keys_are_listed() {
         environment.PRICE = "$5"
         command = ["redis-server", "--protected-mode", "no", "--appendonly", "yes"]
         ready = { command = ["redis-cli", "ping"], timeout = "30s", within = "180s" }
-        aliases = ["shop.cache", "shop-shop.cache-{index}"]
+        aliases = ["shop.cache", "shop-shop.cache-{index}", "shop.cache.shop_default", "shop-shop.cache-{index}.shop_default"]
         restart = "always"
         command = ["python3", "-c", "pass"]
         ready = { completes = true, within = "300s" }
@@ -123,7 +123,8 @@ pub(crate) fn services_are_renamed_only_if_their_names_are_ambiguous() {
     let (_, scenario) = Project::new("names", format!("services:\n{services}")).translate();
     let nodes = "nodes = { db-service = 1, db1 = 1, a-b-service = 1, a-b = 1, all-service = 1, \
                  service-3scale = 1, s3 = 1, my_app = 1 }
-                 aliases = [\"db\", \"names-db-{index}\"]";
+                 aliases = [\"db\", \"names-db-{index}\", \"db.names_default\", \
+                 \"names-db-{index}.names_default\"]";
     assert_has_lines(&scenario, nodes);
 }
 
@@ -207,7 +208,7 @@ pub(crate) fn files_are_merged_as_compose_merges_them() {
     assert_has_lines(
         &merged,
         r#"nodes = { db = 1, api = 1, worker = 1, cache = 1, added = 1 }
-        aliases = ["primary", "writer", "merged-db-{index}"]
+        aliases = ["primary", "writer", "merged-db-{index}", "primary.merged_lan", "writer.merged_lan", "merged-db-{index}.merged_lan", "db.merged_lan"]
         environment.FROM_FILE = "base"
         environment.OVERRIDDEN = "override"
         mounts."/etc/base" = "./team/conf"

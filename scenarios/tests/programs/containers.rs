@@ -32,7 +32,7 @@ fn said(project: &Project, arguments: &str) -> Vec<String> {
     let output = project.expect(0, &format!("run {arguments} --logs"));
     output
         .lines()
-        .filter(|line| line.trim_start().starts_with('#'))
+        .filter(|line| ["#", "boot "].iter().any(|it| line.trim_start().starts_with(it)))
         .filter_map(|it| Some(it.split_once("<<")?.1.split_once(">>")?.0.into()))
         .collect()
 }

@@ -200,3 +200,29 @@ x-squall:
     let project = project.with("compose.yaml", compose.replace("read", "peek"));
     assert_mentions(&project.expect(2, "run compose.yaml"), &["compose.yaml:9:"]);
 }
+
+pub(crate) fn setup_job_may_have_a_health_check_and_use_the_domain_of_a_network() {
+    let compose = format!(
+        "name: shop\nnetworks: {{ inner: {{ name: lan }} }}\nx-squall: {{ chaos: {{}} }}
+services:
+  db: {{ image: ./image, command: sleep 9999, networks: [default, inner] }}
+  web: {IDLE}
+  setup:
+    image: ./image
+    healthcheck: {{ test: 'true' }}
+    command: \"sh -c '
+      sleep 15; getent hosts web.shop_default shop-db-1.lan
+    '\""
+    );
+    let project = project("job", &compose, "");
+    assert_mentions(&project.expect(0, "run compose.yaml --seed 1 --logs"), &["shop-db-1.lan"]);
+}
+
+pub(crate) fn failed_start_after_a_fault_advises_a_restart_policy() {
+    let compose = format!(
+        "services: {{ db: {IDLE}, web: {{ image: ./image, command: main, depends_on: [db] }} }}
+x-squall: {{ faults: [{{ at: 1s, nodes: web, crash: {{ down: 1s, unsynced: keep }} }}] }}"
+    );
+    let project = project("policy", &compose, "[ ! -e /started ]; : >/started");
+    assert_mentions(&project.expect(1, "run compose.yaml --seed 1"), &["`restart: on-failure`"]);
+}

@@ -60,6 +60,8 @@ fn container_trials() -> impl IntoIterator<Item = Trial> {
         containers::published_port_of_a_service_reaches_its_sidecar,
         containers::sidecar_and_health_check_reach_the_loopback_interface,
         images::repro_moves_and_packs_with_its_mounts,
+        defaults::setup_job_may_have_a_health_check_and_use_the_domain_of_a_network,
+        defaults::failed_start_after_a_fault_advises_a_restart_policy,
         containers::restarted_server_needs_no_so_reuseaddr,
         containers::habits_of_compose_files_and_entrypoints_work,
         containers::image_saved_on_another_platform_is_found_in_its_index,

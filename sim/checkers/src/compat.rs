@@ -10,6 +10,18 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
+/// Defines a hidden method that has an old name, and calls the method with the new one.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! alias {
+    (fn $old:ident = $new:ident($($name:ident: $type:ty),*) $(-> $output:ty)?) => {
+        #[doc(hidden)]
+        pub fn $old($($name: $type),*) $(-> $output)? {
+            Self::$new($($name),*)
+        }
+    };
+}
+
 pub(crate) mod root {
     #[doc(hidden)]
     pub use crate::{
@@ -42,54 +54,29 @@ pub(crate) mod txn {
 }
 
 impl BuiltinModel {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn types(&self) -> [&'static str; 2] {
-        self.type_names()
-    }
+    alias! { fn types = type_names(self: &Self) -> [&'static str; 2] }
 }
 
 impl Datum {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn held(&self) -> Option<String> {
-        self.to_register_value()
-    }
+    alias! { fn held = to_register_value(self: &Self) -> Option<String> }
 }
 
 impl Evidence {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn sentence(&self) -> &str {
-        self.message()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn sentence_with(&self, name: &dyn Fn(HistoryPoint) -> String) -> String {
-        self.message_with(name)
+    alias! { fn sentence = message(self: &Self) -> &str }
+    alias! {
+        fn sentence_with = message_with(
+            self: &Self, name: &dyn Fn(HistoryPoint
+        ) -> String) -> String
     }
 }
 
 impl Format {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn named(name: &str) -> Option<Format> {
-        Self::from_name(name)
-    }
+    alias! { fn named = from_name(name: &str) -> Option<Format> }
 }
 
 impl<O, A> History<O, A> {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn answered(&self) -> usize {
-        self.completed_count()
-    }
-
-    #[doc(hidden)]
-    pub fn pend(&mut self, client: u32, operation: O, invoked: u64) {
-        self.add_pending(client, operation, invoked);
-    }
+    alias! { fn answered = completed_count(self: &Self) -> usize }
+    alias! { fn pend = add_pending(self: &mut Self, client: u32, operation: O, invoked: u64) }
 }
 
 impl HistoryGenerator {
@@ -101,101 +88,45 @@ impl HistoryGenerator {
 }
 
 impl Level {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_sessions(self) -> bool {
-        self.requires_session_order()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn named(name: &str) -> Option<Level> {
-        Self::from_name(name)
-    }
+    alias! { fn has_sessions = requires_session_order(self: Self) -> bool }
+    alias! { fn named = from_name(name: &str) -> Option<Level> }
 }
 
 impl<M: Model> Linearizability<M> {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn judge(&self, history: &History<M::Operation, M::Answer>) -> Verdict {
-        self.check(history)
-    }
+    alias! { fn judge = check(self: &Self, history: &History<M::Operation, M::Answer>) -> Verdict }
 }
 
 impl Process {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of_client(client: u32) -> Process {
-        Self::for_client(client)
-    }
+    alias! { fn of_client = for_client(client: u32) -> Process }
 }
 
 impl Report {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn at(&self, level: Level) -> LevelVerdict {
-        self.verdict_for(level)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn kinds(&self) -> BTreeMap<AnomalyKind, usize> {
-        self.counts_by_kind()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn order(&self, level: Level) -> Option<&TxnOrder> {
-        self.witness_order(level)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn ruled_out(&self) -> Vec<(Level, &Anomaly)> {
-        self.weakest_violated_levels()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn strongest(&self) -> Vec<Level> {
-        self.strongest_levels()
-    }
+    alias! { fn at = verdict_for(self: &Self, level: Level) -> LevelVerdict }
+    alias! { fn kinds = counts_by_kind(self: &Self) -> BTreeMap<AnomalyKind, usize> }
+    alias! { fn order = witness_order(self: &Self, level: Level) -> Option<&TxnOrder> }
+    alias! { fn ruled_out = weakest_violated_levels(self: &Self) -> Vec<(Level, &Anomaly)> }
+    alias! { fn strongest = strongest_levels(self: &Self) -> Vec<Level> }
 }
 
 impl SurvivalReport {
-    #[doc(hidden)]
-    pub fn of(&self, outcome: ElementOutcome) -> impl Iterator<Item = &ElementStatus> {
-        self.with_outcome(outcome)
+    alias! {
+        fn of = with_outcome(
+            self: &Self, outcome: ElementOutcome
+        ) -> impl Iterator<Item = &ElementStatus>
     }
 }
 
 impl Transactions {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn committed(&self) -> usize {
-        self.committed_count()
-    }
-
-    #[doc(hidden)]
-    pub fn tolerate(&mut self, clock_error: u64) {
-        self.tolerate_clock_error(clock_error);
-    }
+    alias! { fn committed = committed_count(self: &Self) -> usize }
+    alias! { fn tolerate = tolerate_clock_error(self: &mut Self, clock_error: u64) }
 }
 
 impl TxnGenerator {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn make(self) -> Transactions {
-        self.generate()
-    }
+    alias! { fn make = generate(self: Self) -> Transactions }
 }
 
 impl TxnOp<Datum> {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn written(&self, answered: bool) -> Datum {
-        self.to_datum(answered)
-    }
+    alias! { fn written = to_datum(self: &Self, answered: bool) -> Datum }
 }
 
 impl WatchChecker {

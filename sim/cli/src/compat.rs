@@ -1,6 +1,7 @@
 //! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
 
 use crate::{Catalogue, Exit};
+use squall_check::alias;
 use std::path::Path;
 
 pub(crate) mod root {
@@ -9,23 +10,12 @@ pub(crate) mod root {
 }
 
 impl Catalogue {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn folder(self, path: impl AsRef<Path>) -> Catalogue {
-        self.scenario_dir(path)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn text(&self, name: &str) -> Option<(&'static str, &'static str)> {
-        self.scenario_text(name)
+    alias! { fn folder = scenario_dir(self: Self, path: impl AsRef<Path>) -> Catalogue }
+    alias! {
+        fn text = scenario_text(self: &Self, name: &str) -> Option<(&'static str, &'static str)>
     }
 }
 
 impl Exit {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn worse(self, other: Exit) -> Exit {
-        self.max_severity(other)
-    }
+    alias! { fn worse = max_severity(self: Self, other: Exit) -> Exit }
 }

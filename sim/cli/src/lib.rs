@@ -81,6 +81,17 @@ fn dispatch(
     }
     let isolated = command.isolation_timeout()?.map(|timeout| catalogue.with_isolation(timeout));
     let catalogue = isolated.as_ref().unwrap_or(catalogue);
+    if matches!(
+        command,
+        Command::Sweep(_)
+            | Command::Exec(_)
+            | Command::Maelstrom(_)
+            | Command::Bench(_)
+            | Command::Verify(_)
+            | Command::Inspect(_)
+    ) {
+        host::slow_build::note(console);
+    }
     match command {
         Command::List(options) => commands::list::list(catalogue, options, console),
         Command::Describe(options) => commands::describe::describe(catalogue, options, console),
@@ -114,6 +125,7 @@ fn dispatch(
 
 /// Runs the command line with the real arguments, streams, clock and entropy of the process.
 pub fn main(catalogue: &Catalogue) -> std::process::ExitCode {
+    host::slow_build::enable_note();
     let run = || {
         host::console::with_process_console(|console| {
             match try_command(catalogue, std::env::args_os(), console) {

@@ -32,6 +32,7 @@ use crate::faults::storm::{Alarm, HandlerInput, Step, Storm, System};
 use crate::sim::{Injection, PropertyStatus, ProtocolWarning, Sim};
 use crate::subject::Finding;
 use crate::trace::{Recorder, RunState};
+use squall_check::alias;
 use std::rc::Rc;
 
 pub(crate) mod root {
@@ -214,16 +215,10 @@ pub(crate) mod units {
 }
 
 impl Budget {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn excess(
-        &self,
-        claim: BudgetCategory,
-        nodes: &[NodeId],
-        drawn: bool,
-        roster: &Roster,
-    ) -> Option<BudgetExcess> {
-        self.find_excess(claim, nodes, drawn, roster)
+    alias! {
+        fn excess = find_excess(
+            self: &Self, claim: BudgetCategory, nodes: &[NodeId], drawn: bool, roster: &Roster
+        ) -> Option<BudgetExcess>
     }
 
     #[doc(hidden)]
@@ -241,159 +236,70 @@ impl Budget {
 }
 
 impl ChaosClock {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn ways(&self) -> Vec<Clock> {
-        self.variants()
-    }
+    alias! { fn ways = variants(self: &Self) -> Vec<Clock> }
 }
 
 impl ChaosDegrade {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn worst(&self) -> Degrade {
-        self.worst_case()
-    }
+    alias! { fn worst = worst_case(self: &Self) -> Degrade }
 }
 
 impl crate::env::clock::Clock {
-    #[doc(hidden)]
-    pub fn steady(&mut self, number: u32) {
-        self.stop_strobe(number);
-    }
-
-    #[doc(hidden)]
-    pub fn strobe(&mut self, number: u32, strobe: Strobe) {
-        self.start_strobe(number, strobe);
-    }
+    alias! { fn steady = stop_strobe(self: &mut Self, number: u32) }
+    alias! { fn strobe = start_strobe(self: &mut Self, number: u32, strobe: Strobe) }
 }
 
 impl Cluster<'_> {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn answered(&self) -> Option<NodeId> {
-        self.last_responder()
-    }
+    alias! { fn answered = last_responder(self: &Self) -> Option<NodeId> }
 }
 
 impl Consistency {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn named(name: &str) -> Option<Consistency> {
-        Self::from_name(name)
-    }
+    alias! { fn named = from_name(name: &str) -> Option<Consistency> }
 }
 
 impl Cut {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn letters(&self, participant: usize) -> String {
-        self.side_labels(participant)
-    }
+    alias! { fn letters = side_labels(self: &Self, participant: usize) -> String }
 }
 
 impl Disk {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_spoilt(&self) -> bool {
-        self.is_corrupt()
-    }
+    alias! { fn is_spoilt = is_corrupt(self: &Self) -> bool }
 }
 
 impl crate::config::scenario::fault::Disk {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn loses(&self) -> bool {
-        self.loses_data()
-    }
+    alias! { fn loses = loses_data(self: &Self) -> bool }
 }
 
 impl Document {
-    #[doc(hidden)]
-    pub fn cells(&self) -> Result<Vec<GridCell>, ScenarioError> {
-        self.grid_cells()
-    }
+    alias! { fn cells = grid_cells(self: &Self) -> Result<Vec<GridCell>, ScenarioError> }
 }
 
 impl Fault {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn counted(&self) -> Option<&str> {
-        self.step_node()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn ends(&self) -> bool {
-        self.has_end()
-    }
-
-    #[doc(hidden)]
-    pub fn words(&self) -> impl Iterator<Item = &str> {
-        self.selectors()
-    }
+    alias! { fn counted = step_node(self: &Self) -> Option<&str> }
+    alias! { fn ends = has_end(self: &Self) -> bool }
+    alias! { fn words = selectors(self: &Self) -> impl Iterator<Item = &str> }
 }
 
 impl FaultKind<'_> {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_of_links(&self) -> bool {
-        self.targets_links()
-    }
+    alias! { fn is_of_links = targets_links(self: &Self) -> bool }
 }
 
 impl Finding {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn good(what: &str) -> Finding {
-        Self::satisfied(what)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn lacks(what: &str, remedy: &str) -> Finding {
-        Self::missing(what, remedy)
-    }
+    alias! { fn good = satisfied(what: &str) -> Finding }
+    alias! { fn lacks = missing(what: &str, remedy: &str) -> Finding }
 }
 
 impl<P: Protocol> Harness<P> {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn marks(&mut self) -> Vec<&'static str> {
-        self.take_marks()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn sent(&mut self) -> Vec<(NodeId, MessageOf<P>)> {
-        self.take_sent()
-    }
-
-    #[doc(hidden)]
-    pub fn session(&mut self, peer: NodeId, session: Session) {
-        self.session_change(peer, session);
-    }
+    alias! { fn marks = take_marks(self: &mut Self) -> Vec<&'static str> }
+    alias! { fn sent = take_sent(self: &mut Self) -> Vec<(NodeId, MessageOf<P>)> }
+    alias! { fn session = session_change(self: &mut Self, peer: NodeId, session: Session) }
 }
 
 impl<'a> LinkEndpoints<'a> {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn any(&self) -> bool {
-        self.is_specified()
-    }
-
-    #[doc(hidden)]
-    pub fn words(self) -> impl Iterator<Item = &'a String> {
-        self.selectors()
-    }
+    alias! { fn any = is_specified(self: &Self) -> bool }
+    alias! { fn words = selectors(self: Self) -> impl Iterator<Item = &'a String> }
 }
 
 impl LinkOverrides {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of_fault(fault: &Degrade) -> LinkOverrides {
-        Self::from_fault(fault)
-    }
+    alias! { fn of_fault = from_fault(fault: &Degrade) -> LinkOverrides }
 }
 
 impl Moment {
@@ -405,11 +311,7 @@ impl Moment {
 }
 
 impl Network {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn blocked(&self, passage: Transit) -> bool {
-        self.is_blocked(passage)
-    }
+    alias! { fn blocked = is_blocked(self: &Self, passage: Transit) -> bool }
 
     #[doc(hidden)]
     #[must_use]
@@ -423,59 +325,29 @@ impl Network {
         self.transmit(passage, now, words, size)
     }
 
-    #[doc(hidden)]
-    pub fn cut(&mut self, number: u32, cut: Cut) {
-        self.partition(number, cut);
-    }
-
-    #[doc(hidden)]
-    pub fn level(&mut self) {
-        self.clear_priorities();
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn place(&self, id: NodeId) -> usize {
-        self.participant_index(id)
-    }
-
-    #[doc(hidden)]
-    pub fn worsen(&mut self, number: u32, links: LinkSet, worsening: Degradation) {
-        self.degrade(number, links, worsening);
+    alias! { fn cut = partition(self: &mut Self, number: u32, cut: Cut) }
+    alias! { fn level = clear_priorities(self: &mut Self) }
+    alias! { fn place = participant_index(self: &Self, id: NodeId) -> usize }
+    alias! {
+        fn worsen = degrade(self: &mut Self, number: u32, links: LinkSet, worsening: Degradation)
     }
 }
 
 impl Partition {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn phases(&self) -> Option<SpanRange> {
-        self.phase_duration()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn shaped(shape: Shape) -> Partition {
-        Self::from_shape(shape)
-    }
-
-    #[doc(hidden)]
-    pub fn words(&self) -> impl Iterator<Item = &String> {
-        self.selectors()
-    }
+    alias! { fn phases = phase_duration(self: &Self) -> Option<SpanRange> }
+    alias! { fn shaped = from_shape(shape: Shape) -> Partition }
+    alias! { fn words = selectors(self: &Self) -> impl Iterator<Item = &String> }
 }
 
 impl Position {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(text: &str, offset: usize) -> Position {
-        Self::from_offset(text, offset)
-    }
+    alias! { fn of = from_offset(text: &str, offset: usize) -> Position }
 }
 
 impl<P: Protocol> Properties<P> {
-    #[doc(hidden)]
-    pub fn facts(&self) -> impl Iterator<Item = (&'static str, PropertyKind, &'static str)> {
-        self.descriptions()
+    alias! {
+        fn facts = descriptions(
+            self: &Self
+        ) -> impl Iterator<Item = (&'static str, PropertyKind, &'static str)>
     }
 
     #[doc(hidden)]
@@ -507,39 +379,28 @@ impl<P: Protocol> Properties<P> {
         self.skip_unchanged::<G>(glance)
     }
 
-    #[doc(hidden)]
-    #[must_use]
-    pub fn measured(
-        self,
-        monitor: impl FnMut(&dyn World<P>, Moment, &mut Gauge) + 'static,
-    ) -> Properties<P> {
-        self.measure(monitor)
+    alias! {
+        fn measured = measure(
+            self: Self, monitor: impl FnMut(&dyn World<P>, Moment, &mut Gauge) + 'static
+        ) -> Properties<P>
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn measured_at_end(
-        self,
-        monitor: impl FnOnce(&dyn World<P>, &HistoryOf<P>, &mut Gauge) + 'static,
-    ) -> Properties<P> {
-        self.measure_at_end(monitor)
+    alias! {
+        fn measured_at_end = measure_at_end(
+            self: Self, monitor: impl FnOnce(&dyn World<P>, &HistoryOf<P>, &mut Gauge) + 'static
+        ) -> Properties<P>
     }
 }
 
 impl PropertyFailure {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn witnessed(self, witnesses: impl IntoIterator<Item = EventId>) -> PropertyFailure {
-        self.with_witnesses(witnesses)
+    alias! {
+        fn witnessed = with_witnesses(
+            self: Self, witnesses: impl IntoIterator<Item = EventId>
+        ) -> PropertyFailure
     }
 }
 
 impl ProtocolInfo {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn built_in(&self) -> Vec<PropertyInfo> {
-        self.built_in_properties()
-    }
+    alias! { fn built_in = built_in_properties(self: &Self) -> Vec<PropertyInfo> }
 }
 
 impl Rate {
@@ -551,137 +412,46 @@ impl Rate {
 }
 
 impl Ratio {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn takes(self, word: u32) -> bool {
-        self.sample_bool(word)
-    }
+    alias! { fn takes = sample_bool(self: Self, word: u32) -> bool }
 }
 
 impl Recorder {
-    #[doc(hidden)]
-    pub fn sides(&mut self, event: &Event, scene: &dyn RunState) {
-        self.record_sides(event, scene);
-    }
+    alias! { fn sides = record_sides(self: &mut Self, event: &Event, scene: &dyn RunState) }
 }
 
 impl RoleBounds {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn hold(&self, count: u32) -> bool {
-        self.contains(count)
-    }
+    alias! { fn hold = contains(self: &Self, count: u32) -> bool }
 }
 
 impl Roster {
-    #[doc(hidden)]
-    pub fn everybody(&self) -> impl Iterator<Item = NodeId> + use<> {
-        self.participants()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn founder_count(&self) -> u32 {
-        self.initial_member_count()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn in_zone(&self, zone: usize) -> Vec<NodeId> {
-        self.zone_members(zone)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn place(&self, id: NodeId) -> usize {
-        self.participant_index(id)
-    }
+    alias! { fn everybody = participants(self: &Self) -> impl Iterator<Item = NodeId> + use<> }
+    alias! { fn founder_count = initial_member_count(self: &Self) -> u32 }
+    alias! { fn in_zone = zone_members(self: &Self, zone: usize) -> Vec<NodeId> }
+    alias! { fn place = participant_index(self: &Self, id: NodeId) -> usize }
 }
 
 impl SeededDecider {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(plan: &Plan) -> SeededDecider {
-        Self::from_plan(plan)
-    }
+    alias! { fn of = from_plan(plan: &Plan) -> SeededDecider }
 }
 
 impl Shape {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn changes(self) -> bool {
-        self.is_dynamic()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn singles_out(self) -> bool {
-        self.isolates_nodes()
-    }
+    alias! { fn changes = is_dynamic(self: Self) -> bool }
+    alias! { fn singles_out = isolates_nodes(self: Self) -> bool }
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn chances(&self) -> Vec<FaultPointStats> {
-        self.fault_point_counts()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn may_go_on(&self) -> bool {
-        self.can_continue()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn oversights(&self) -> Vec<ProtocolWarning> {
-        self.warnings()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn standings(&self) -> Vec<PropertyStatus> {
-        self.property_statuses()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn strikes(&self) -> &[Injection] {
-        self.injections()
-    }
-
-    #[doc(hidden)]
-    pub fn take(&mut self, sequence: u64) -> &[Event] {
-        self.execute_pending(sequence)
-    }
-
-    #[doc(hidden)]
-    pub fn tell(&mut self, pulse: Rc<dyn HandlerTracker>) {
-        self.set_handler_tracker(pulse);
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn unapplied(&self) -> Vec<String> {
-        self.unapplied_plan_entries()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn unfired(&self) -> Vec<String> {
-        self.untriggered_faults()
-    }
-
-    #[doc(hidden)]
-    pub fn watch(&mut self) {
-        self.enable_event_text();
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with(plan: Plan, config: P::Config, decider: D, host: H) -> Sim<P, D, H> {
-        Self::with_host(plan, config, decider, host)
+    alias! { fn chances = fault_point_counts(self: &Self) -> Vec<FaultPointStats> }
+    alias! { fn may_go_on = can_continue(self: &Self) -> bool }
+    alias! { fn oversights = warnings(self: &Self) -> Vec<ProtocolWarning> }
+    alias! { fn standings = property_statuses(self: &Self) -> Vec<PropertyStatus> }
+    alias! { fn strikes = injections(self: &Self) -> &[Injection] }
+    alias! { fn take = execute_pending(self: &mut Self, sequence: u64) -> &[Event] }
+    alias! { fn tell = set_handler_tracker(self: &mut Self, pulse: Rc<dyn HandlerTracker>) }
+    alias! { fn unapplied = unapplied_plan_entries(self: &Self) -> Vec<String> }
+    alias! { fn unfired = untriggered_faults(self: &Self) -> Vec<String> }
+    alias! { fn watch = enable_event_text(self: &mut Self) }
+    alias! {
+        fn with = with_host(plan: Plan, config: P::Config, decider: D, host: H) -> Sim<P, D, H>
     }
 }
 
@@ -698,25 +468,10 @@ impl Storm {
         self.on_step(system, node, step, after, steps);
     }
 
-    #[doc(hidden)]
-    pub fn begin(&mut self, system: &mut dyn System, number: u32) {
-        self.begin_fault(system, number);
-    }
-
-    #[doc(hidden)]
-    pub fn begin_late(&mut self, system: &mut dyn System) -> bool {
-        self.begin_next_deferred(system)
-    }
-
-    #[doc(hidden)]
-    pub fn calm(&mut self, system: &mut dyn System) {
-        self.begin_calm(system);
-    }
-
-    #[doc(hidden)]
-    pub fn draw_anew(&mut self, system: &mut dyn System) {
-        self.reseed(system);
-    }
+    alias! { fn begin = begin_fault(self: &mut Self, system: &mut dyn System, number: u32) }
+    alias! { fn begin_late = begin_next_deferred(self: &mut Self, system: &mut dyn System) -> bool }
+    alias! { fn calm = begin_calm(self: &mut Self, system: &mut dyn System) }
+    alias! { fn draw_anew = reseed(self: &mut Self, system: &mut dyn System) }
 
     #[doc(hidden)]
     pub fn handler_returned(
@@ -730,11 +485,7 @@ impl Storm {
         self.on_handler_returned(system, node, event, input, marks);
     }
 
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_late(&self) -> bool {
-        self.has_deferred_faults()
-    }
+    alias! { fn is_late = has_deferred_faults(self: &Self) -> bool }
 
     #[doc(hidden)]
     pub fn operator_answered(
@@ -747,78 +498,35 @@ impl Storm {
         self.on_operator_response(system, answer, from, event);
     }
 
-    #[doc(hidden)]
-    #[must_use]
-    pub fn pinned(&self) -> &[Fault] {
-        self.pinned_faults()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn strikes(&self) -> &[Injection] {
-        self.injections()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn untriggered(&self) -> Vec<String> {
-        self.untriggered_faults()
-    }
-
-    #[doc(hidden)]
-    pub fn wake(&mut self, system: &mut dyn System, alarm: Alarm, entry: u64) {
-        self.handle_alarm(system, alarm, entry);
+    alias! { fn pinned = pinned_faults(self: &Self) -> &[Fault] }
+    alias! { fn strikes = injections(self: &Self) -> &[Injection] }
+    alias! { fn untriggered = untriggered_faults(self: &Self) -> Vec<String> }
+    alias! {
+        fn wake = handle_alarm(self: &mut Self, system: &mut dyn System, alarm: Alarm, entry: u64)
     }
 }
 
 impl Stream {
-    #[doc(hidden)]
-    pub fn long(&mut self) -> u64 {
-        self.next_u64()
-    }
-
-    #[doc(hidden)]
-    pub fn word(&mut self) -> u32 {
-        self.next_u32()
-    }
+    alias! { fn long = next_u64(self: &mut Self) -> u64 }
+    alias! { fn word = next_u32(self: &mut Self) -> u32 }
 }
 
 impl Target {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn words(&self) -> &[String] {
-        self.selectors()
-    }
+    alias! { fn words = selectors(self: &Self) -> &[String] }
 }
 
 impl Event {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn words(&self) -> String {
-        self.describe()
-    }
+    alias! { fn words = describe(self: &Self) -> String }
 }
 
 impl crate::env::disk::DiskError {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn words(self) -> &'static str {
-        self.describe()
-    }
+    alias! { fn words = describe(self: Self) -> &'static str }
 }
 
 impl crate::env::network::Loss {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn words(self) -> &'static str {
-        self.describe()
-    }
+    alias! { fn words = describe(self: Self) -> &'static str }
 }
 
 impl crate::config::plan::Override {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn words(&self) -> String {
-        self.describe()
-    }
+    alias! { fn words = describe(self: &Self) -> String }
 }

@@ -43,6 +43,8 @@ pub use api::{crash_points, inspection, machine, processes};
 pub use api::{current, logs};
 pub use api::{decider, effect, event, fault_points, harness, host, monitor, node, protocol};
 #[doc(hidden)]
+pub use base::class;
+#[doc(hidden)]
 pub use base::misuse;
 #[doc(hidden)]
 pub use base::readable::is_for_people;
@@ -68,3 +70,7 @@ fn proptest_config(cases: u32) -> proptest::test_runner::Config {
         ..Default::default()
     }
 }
+
+/// Whether the kernel was compiled without optimisation.
+#[doc(hidden)]
+pub const IS_UNOPTIMISED: bool = cfg!(unoptimised);

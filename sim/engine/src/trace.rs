@@ -2,6 +2,7 @@
 //! nodes, the client history and the outcome. It can be read without the protocol's code.
 
 use crate::api::event::{Event, EventKind};
+use crate::base::class::EventClass;
 use crate::base::digest::Digest;
 use crate::base::ids::{EventId, NodeId};
 use crate::base::misuse::blame_protocol;
@@ -176,6 +177,12 @@ pub trait RunState {
         let _ = event;
         None
     }
+    /// Returns the class of the current event, if the reader wants text.
+    #[doc(hidden)]
+    fn class(&self, event: EventId) -> EventClass {
+        let _ = event;
+        EventClass::default()
+    }
     /// Returns the log records of the event that is being passed to [`Reader::event`], in order.
     fn logs(&self, event: EventId) -> Vec<LogRecord> {
         let _ = event;
@@ -204,6 +211,13 @@ pub trait Reader {
 
     /// Called after each event, while the run is between two steps.
     fn event(&mut self, event: &Event, state: &dyn RunState);
+
+    /// Called whenever a node of real programs has run before time 0. `elapsed` counts from the
+    /// first boot. `lines` are the node's new output, which its first event also has as logs.
+    #[doc(hidden)]
+    fn boot_step(&mut self, elapsed: crate::base::units::Span, node: &str, lines: &[String]) {
+        let _ = (elapsed, node, lines);
+    }
 }
 
 /// A [`Reader`] that records events and views as trace lines, up to a limit.

@@ -4,6 +4,7 @@
 //! at its first hit. Campaigns share no feedback, so results depend only on the seeds and not on
 //! the number of threads.
 
+use crate::RunHandles;
 use crate::exec::threads::parallel_map;
 use crate::exec::watchdog::Watchdog;
 use crate::sweep::{
@@ -227,8 +228,14 @@ impl<'a> CampaignRunner<'a> {
         let plan = self.strategy.plan(self.variant, task).map_err(SweepError::Scenario)?;
         let Some(plan) = plan else { return Ok(None) };
         let subject = self.variant.planner.subject();
-        let (run, states) =
-            run_for_strategy(&*self.strategy, (task, plan), subject, self.env, &mut self.watchdog)?;
+        let (run, states) = run_for_strategy(
+            &*self.strategy,
+            (task, plan),
+            subject,
+            self.env,
+            &mut self.watchdog,
+            &RunHandles::default(),
+        )?;
         if generation.is_some() {
             self.feedback.push(self.strategy.lesson(task, &run, states));
         }

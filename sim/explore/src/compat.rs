@@ -12,6 +12,7 @@ use crate::sweep::{
     RunSpace, Sample, Strategy, StrategyKind, Sweep, Variant,
 };
 use crate::{Coverage, FinishedRun, MissingCoverage, RunVerdict, Symptom, Tally};
+use squall_check::alias;
 use squall_engine::handler_tracker::HandlerTracker;
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::plan::Plan;
@@ -164,258 +165,110 @@ pub(crate) mod worker {
 }
 
 impl CaughtPanic {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_of_squall(&self) -> bool {
-        self.is_internal()
-    }
+    alias! { fn is_of_squall = is_internal(self: &Self) -> bool }
 }
 
 impl CausalHistoryReader {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn arrival(&self, sent: EventId, from: NodeId, to: NodeId) -> Option<EventId> {
-        self.find_delivery(sent, from, to)
+    alias! {
+        fn arrival = find_delivery(
+            self: &Self, sent: EventId, from: NodeId, to: NodeId
+        ) -> Option<EventId>
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn line(&self, event: EventId) -> Option<(Time, String)> {
-        self.event_line(event)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn past(&self, violation: &Violation) -> Vec<Step> {
-        self.causal_history(violation)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn past_with(&self, violation: &Violation, events: &[EventId]) -> Vec<Step> {
-        self.causal_history_with(violation, events)
+    alias! { fn line = event_line(self: &Self, event: EventId) -> Option<(Time, String)> }
+    alias! { fn past = causal_history(self: &Self, violation: &Violation) -> Vec<Step> }
+    alias! {
+        fn past_with = causal_history_with(
+            self: &Self, violation: &Violation, events: &[EventId]
+        ) -> Vec<Step>
     }
 }
 
 impl Coverage {
-    #[doc(hidden)]
-    pub fn add(&mut self, ran: &FinishedRun) {
-        self.add_run(ran);
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn never(&self) -> Vec<MissingCoverage> {
-        self.uncovered()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn vacuous(&self) -> Vec<MissingCoverage> {
-        self.uncovered_required()
-    }
+    alias! { fn add = add_run(self: &mut Self, ran: &FinishedRun) }
+    alias! { fn never = uncovered(self: &Self) -> Vec<MissingCoverage> }
+    alias! { fn vacuous = uncovered_required(self: &Self) -> Vec<MissingCoverage> }
 }
 
 impl DigestRecorder {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn parting(&self, trail: &DigestTrail) -> Option<Divergence> {
-        self.find_divergence(trail)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn trail(&self) -> DigestTrail {
-        self.to_trail()
-    }
+    alias! { fn parting = find_divergence(self: &Self, trail: &DigestTrail) -> Option<Divergence> }
+    alias! { fn trail = to_trail(self: &Self) -> DigestTrail }
 }
 
 impl Finding {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_news(&self) -> bool {
-        self.is_new_failure()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(scenario: &str, ran: &FinishedRun) -> Option<Finding> {
-        Self::from_run(scenario, ran)
-    }
+    alias! { fn is_news = is_new_failure(self: &Self) -> bool }
+    alias! { fn of = from_run(scenario: &str, ran: &FinishedRun) -> Option<Finding> }
 }
 
 impl Findings {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn beside(known: KnownFailures) -> Findings {
-        Self::with_baseline(known)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn news(&self) -> u64 {
-        self.new_failure_count()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn ranked(&self) -> Vec<Finding> {
-        self.sorted_by_severity()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn sampled(&self) -> Vec<(Finding, Vec<Sample>)> {
-        self.groups_with_samples()
-    }
+    alias! { fn beside = with_baseline(known: KnownFailures) -> Findings }
+    alias! { fn news = new_failure_count(self: &Self) -> u64 }
+    alias! { fn ranked = sorted_by_severity(self: &Self) -> Vec<Finding> }
+    alias! { fn sampled = groups_with_samples(self: &Self) -> Vec<(Finding, Vec<Sample>)> }
 }
 
 impl FinishedRun {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn broken_off(plan: Plan, property: &str, reason: &str, sentence: String) -> FinishedRun {
-        Self::aborted(plan, property, reason, sentence)
+    alias! {
+        fn broken_off = aborted(
+            plan: Plan, property: &str, reason: &str, sentence: String
+        ) -> FinishedRun
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn lost(plan: Plan, ending: Ending) -> FinishedRun {
-        Self::from_ending(plan, ending)
-    }
+    alias! { fn lost = from_ending(plan: Plan, ending: Ending) -> FinishedRun }
 }
 
 impl MissingCoverage {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn sentence(&self) -> String {
-        self.message()
-    }
+    alias! { fn sentence = message(self: &Self) -> String }
 }
 
 impl OutputDir {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn failure(&self) -> Option<String> {
-        self.first_write_error()
-    }
-
-    #[doc(hidden)]
-    pub fn leftovers(&self) -> Result<RecoveredSweep, OutputDirError> {
-        self.recover()
-    }
-
-    #[doc(hidden)]
-    pub fn note(&self, written: Result<(), OutputDirError>) {
-        self.record_error(written);
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn place(&self, name: &str) -> PathBuf {
-        self.file_path(name)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn seed_place(&self, thread: usize) -> PathBuf {
-        self.seed_file_path(thread)
-    }
+    alias! { fn failure = first_write_error(self: &Self) -> Option<String> }
+    alias! { fn leftovers = recover(self: &Self) -> Result<RecoveredSweep, OutputDirError> }
+    alias! { fn note = record_error(self: &Self, written: Result<(), OutputDirError>) }
+    alias! { fn place = file_path(self: &Self, name: &str) -> PathBuf }
+    alias! { fn seed_place = seed_file_path(self: &Self, thread: usize) -> PathBuf }
 }
 
 impl Progress {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn before(sweep: &Sweep<'_>) -> Progress {
-        Self::initial(sweep)
-    }
+    alias! { fn before = initial(sweep: &Sweep<'_>) -> Progress }
 }
 
 impl Repro {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn noted(plan: Plan, origin: Origin, signature: &str, sentence: &str) -> Repro {
-        Self::from_violation(plan, origin, signature, sentence)
+    alias! {
+        fn noted = from_violation(
+            plan: Plan, origin: Origin, signature: &str, sentence: &str
+        ) -> Repro
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn text(&self) -> String {
-        self.to_json()
-    }
+    alias! { fn text = to_json(self: &Self) -> String }
 }
 
 impl ReproError {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn in_file(&self, file: &str) -> String {
-        self.format_with_file(file)
-    }
+    alias! { fn in_file = format_with_file(self: &Self, file: &str) -> String }
 }
 
 impl RunSpace {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn runs(&self) -> u64 {
-        self.run_count()
-    }
+    alias! { fn runs = run_count(self: &Self) -> u64 }
 }
 
 impl RunVerdict {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_bad(self) -> bool {
-        self.is_failure()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(outcome: &Outcome, plan: &Plan) -> RunVerdict {
-        Self::from_outcome(outcome, plan)
-    }
+    alias! { fn is_bad = is_failure(self: Self) -> bool }
+    alias! { fn of = from_outcome(outcome: &Outcome, plan: &Plan) -> RunVerdict }
 }
 
 impl Size {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(plan: &Plan, report: &Report) -> Size {
-        Self::from_run(plan, report)
-    }
+    alias! { fn of = from_run(plan: &Plan, report: &Report) -> Size }
 }
 
 impl Step {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn sentence(&self) -> String {
-        self.describe()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn tells(&self, other: &Step) -> bool {
-        self.implies_crash(other)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn word(&self) -> &str {
-        self.first_word()
-    }
+    alias! { fn sentence = describe(self: &Self) -> String }
+    alias! { fn tells = implies_crash(self: &Self, other: &Step) -> bool }
+    alias! { fn word = first_word(self: &Self) -> &str }
 }
 
 impl StoryBuilder {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn story(self, first: &Report, second: &Report) -> Story {
-        self.build(first, second)
-    }
+    alias! { fn story = build(self: Self, first: &Report, second: &Report) -> Story }
 }
 
 impl StrategyKind {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn learns(self) -> bool {
-        self.uses_feedback()
-    }
+    alias! { fn learns = uses_feedback(self: Self) -> bool }
 
     #[doc(hidden)]
     pub fn strategy<'a>(
@@ -427,62 +280,34 @@ impl StrategyKind {
 }
 
 impl Symptom {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(ending: &Ending, panicked_at: Option<&str>) -> Option<Symptom> {
-        Self::from_ending(ending, panicked_at)
-    }
+    alias! { fn of = from_ending(ending: &Ending, panicked_at: Option<&str>) -> Option<Symptom> }
 }
 
 impl Tally {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn not_come(&self) -> bool {
-        self.lacks_expected_violation()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn vacuous(&self) -> Vec<MissingCoverage> {
-        self.unmet_requirements()
-    }
+    alias! { fn not_come = lacks_expected_violation(self: &Self) -> bool }
+    alias! { fn vacuous = unmet_requirements(self: &Self) -> Vec<MissingCoverage> }
 }
 
 impl TraceFile {
-    #[doc(hidden)]
-    pub fn begin(path: &str, plan: &Plan, kinds: &[&str]) -> Result<TraceFile, TraceError> {
-        Self::create(path, plan, kinds)
+    alias! {
+        fn begin = create(path: &str, plan: &Plan, kinds: &[&str]) -> Result<TraceFile, TraceError>
     }
 }
 
 impl Watchdog {
-    #[doc(hidden)]
-    pub fn begin(&mut self, run: &str, nodes: Vec<String>) -> Rc<dyn HandlerTracker> {
-        self.begin_run(run, nodes)
+    alias! {
+        fn begin = begin_run(
+            self: &mut Self, run: &str, nodes: Vec<String>
+        ) -> Rc<dyn HandlerTracker>
     }
-
-    #[doc(hidden)]
-    pub fn end(&mut self) {
-        self.end_run();
+    alias! { fn end = end_run(self: &mut Self) }
+    alias! { fn keeping = with_seed_file(self: Self, path: PathBuf) -> Watchdog }
+    alias! {
+        fn of_worker = for_worker(
+            patience: Duration, stuck: impl Fn(HangReport) + Send + 'static
+        ) -> Watchdog
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn keeping(self, path: PathBuf) -> Watchdog {
-        self.with_seed_file(path)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of_worker(patience: Duration, stuck: impl Fn(HangReport) + Send + 'static) -> Watchdog {
-        Self::for_worker(patience, stuck)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn patience(&self) -> Duration {
-        self.timeout()
-    }
+    alias! { fn patience = timeout(self: &Self) -> Duration }
 }
 
 #[doc(hidden)]

@@ -18,19 +18,19 @@ pub mod text;
 pub mod verify;
 pub mod what_if;
 
-#[doc(hidden)]
-pub use exec::console_tap;
 pub use exec::executor::{Executor, Readers, Run};
 pub use exec::finished_run::FinishedRun;
 pub use exec::log_filter;
+#[doc(hidden)]
+pub use exec::threads::run_jobs;
 pub use exec::worker_pool::WorkerPool;
 pub use exec::{breakpoint, capture, determinism, isolated, panics, watchdog, worker};
-#[doc(hidden)]
-pub use exec::{job, prefix_cache};
 pub use results::bound_chart;
 pub use results::bounded::BoundedCoverage;
 pub use results::coverage::{Coverage, MissingCoverage};
 pub use results::crash_coverage::{CrashCounts, CrashCoverage};
+#[doc(hidden)]
+pub use results::log_line;
 #[doc(hidden)]
 pub use results::observations::{ObservationTotals, RequestCounts};
 pub use results::symptom::Symptom;
@@ -39,8 +39,12 @@ pub use results::vacuity::Gap;
 pub use results::verdict::RunVerdict;
 pub use results::{causal_history, coverage, fingerprint, story, symptom, vacuity, verdict};
 #[doc(hidden)]
-pub use results::{code_coverage, log_line};
+pub use squall_engine::subject::handles::{
+    RunHandles, code_coverage, console_tap, job, prefix_cache,
+};
 pub use store::json::pretty;
+#[doc(hidden)]
+pub use store::legacy_classes;
 pub use store::{files, repro, trace_file};
 
 #[doc(hidden)]

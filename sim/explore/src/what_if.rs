@@ -3,6 +3,7 @@
 //! Invariant: the new run is identical to the original up to that event, or up to the send of the
 //! changed message.
 
+use crate::RunHandles;
 use crate::exec::executor::rerun_for_decisions;
 use crate::explain::ablation::{arrival_time, with_delivery_override};
 use crate::explain::reseed::{generate_faults_for_seed, reseeded_plan};
@@ -41,6 +42,18 @@ pub fn drop_or_delay_message(
     event: &Event,
     delay: Option<Span>,
 ) -> Result<ModifiedPlan, String> {
+    override_message(subject, plan, event, delay, &RunHandles::default())
+}
+
+/// Like [`drop_or_delay_message`], and passes `handles` to the run that finds the message.
+#[doc(hidden)]
+pub fn override_message(
+    subject: &dyn Subject,
+    plan: &Plan,
+    event: &Event,
+    delay: Option<Span>,
+    handles: &RunHandles,
+) -> Result<ModifiedPlan, String> {
     let (from, to) = match (event.kind, event.place) {
         (EventKind::Deliver { from, .. }, Some(to)) => (from, to),
         (EventKind::Lost { from, to, .. }, _) => (from, to),
@@ -52,8 +65,9 @@ pub fn drop_or_delay_message(
             "messages after #{after} are random in this run, so none can be changed"
         ));
     }
-    let sends =
-        rerun_for_decisions(subject, plan).map(|decisions| decisions.sends).unwrap_or_default();
+    let sends = rerun_for_decisions(subject, plan, handles)
+        .map(|decisions| decisions.sends)
+        .unwrap_or_default();
     let sent = find_send(&sends, event, (from, to));
     let sent = sent.ok_or_else(|| format!("cannot find how {} was sent", event.id))?;
     let roster = Roster::new(&plan.cluster, &subject.facts().kinds);

@@ -1,5 +1,6 @@
 //! Lists the host files that the `copy` setting puts on a node's disk.
 
+use crate::config::Program;
 use crate::executable::is_executable;
 use crate::project::{host_path, real_path};
 use std::fs;
@@ -65,4 +66,19 @@ pub(crate) fn list_files(source: &Path) -> io::Result<Vec<HostFile>> {
     }
     files.sort_by(|left, right| left.suffix.cmp(&right.suffix));
     Ok(files)
+}
+
+/// Returns true if `files` or `copy` puts `path` into the node's directory.
+pub(crate) fn provides(program: &Program, path: &str) -> bool {
+    fn relative(path: &str) -> &Path {
+        Path::new(path).strip_prefix(".").unwrap_or(Path::new(path))
+    }
+    let is_copied = |(name, source): (&String, &String)| {
+        relative(path).strip_prefix(relative(name)).is_ok_and(|rest| {
+            rest.as_os_str().is_empty()
+                || crate::project::host_path(Path::new(source).join(rest)).is_file()
+        })
+    };
+    program.files.keys().any(|name| relative(name) == relative(path))
+        || program.copy.iter().any(is_copied)
 }

@@ -62,7 +62,7 @@ fn missing_script<'w>(words: &'w [String], program: &Program) -> Option<&'w Stri
         && has_script_extension(script)
         && !script.contains([' ', '{', '$', ':', '/'])
         && program.init.is_empty()
-        && !(program.has_image() || program.provides(script));
+        && !(program.has_image() || crate::copy::provides(program, script));
     is_missing.then_some(script)
 }
 

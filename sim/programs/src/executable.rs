@@ -90,7 +90,7 @@ pub(crate) fn resolve_command(
             if let Some(path) = locate_on_user_path(word) {
                 *word = path;
             }
-        } else if (index == 0 || is_host_script(word)) && !program.provides(word) {
+        } else if (index == 0 || is_host_script(word)) && !crate::copy::provides(program, word) {
             *word = project::plan_path(&resolve_path(word, scenario_dir));
         }
     }
@@ -100,7 +100,7 @@ pub(crate) fn resolve_command(
 /// Returns true if the executable `word` is on the node's disk or in its image, not on the host.
 pub(crate) fn is_on_node(word: &str, program: &Program) -> bool {
     program.has_image()
-        || word.contains('/') && program.provides(word)
+        || word.contains('/') && crate::copy::provides(program, word)
         || word.starts_with("/srv/") && locate(word).is_none()
 }
 

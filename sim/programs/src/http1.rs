@@ -20,6 +20,9 @@ pub(crate) struct Head {
     pub(crate) is_persistent: bool,
     pub(crate) is_chunked: bool,
     pub(crate) is_compressed: bool,
+    /// Whether the head does not give the length of the body, which may then never end.
+    pub(crate) is_open_ended: bool,
+    pub(crate) location: Option<String>,
     /// The raw bytes of the start line and the headers.
     pub(crate) bytes: Vec<u8>,
 }
@@ -162,6 +165,9 @@ impl Decoder {
         head.is_compressed = has_coding("gzip") || has_coding("deflate");
         self.state = self.body_state(head.status, &headers)?;
         head.is_chunked = self.state == State::ChunkSize;
+        head.is_open_ended = !matches!(self.state, State::Sized(_));
+        let location = headers.iter().find(|it| it.name.eq_ignore_ascii_case("location"));
+        head.location = location.map(|it| String::from_utf8_lossy(it.value).into_owned());
         head.bytes = std::mem::take(&mut self.buffer);
         Ok((self.state != State::Head).then_some(head))
     }

@@ -1,12 +1,13 @@
 //! Loads the images that programs name, and combines their settings with the scenario's.
 
-use crate::config::{Config, Program, parse_signal};
+use crate::config::{Config, Program};
 use crate::needs::cache_root;
 use crate::project::{self, host_path};
 use squall::engine::subject::PlanError;
 use squall::engine::units::NonZeroSpan;
 use squall::prelude::Span;
 use squall_tracer::image::{Image, Location};
+use squall_tracer::ipc::signal_name;
 use squall_tracer::ipc::{self, Boot};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -106,7 +107,10 @@ pub(crate) fn complete(mut program: Program) -> Program {
     program.command.splice(..0, entrypoint.iter().cloned());
     program.user = program.user.or_else(|| image.user.clone());
     if let Some(check) = &image.health_check
-        && program.ready.as_ref().is_none_or(|ready| ready.settles.is_some())
+        && program
+            .ready
+            .as_ref()
+            .is_none_or(|ready| ready.settles.is_some() && ready.command.is_none())
         && program.healthcheck != Some(false)
         && !program.command.is_empty()
     {
@@ -155,4 +159,16 @@ pub(crate) fn prepare_boot(program: &Program, boot: &mut Boot) {
     let mounted = container.volumes.iter().chain(program.copy.keys()).chain(program.files.keys());
     container.writable = mounted.cloned().collect();
     boot.container = Some(container);
+}
+
+/// Parses a signal as Docker does: `SIGQUIT`, `QUIT`, `3` or `SIGRTMIN+3`.
+pub(crate) fn parse_signal(text: &str) -> Option<i32> {
+    const SIGRTMIN: i32 = 34;
+    let text = text.to_ascii_uppercase();
+    let name = text.strip_prefix("SIG").unwrap_or(&text);
+    (1..=64).find(|number| {
+        name == number.to_string()
+            || signal_name(*number).strip_prefix("SIG") == Some(name)
+            || *number > SIGRTMIN && name == format!("RTMIN+{}", number - SIGRTMIN)
+    })
 }

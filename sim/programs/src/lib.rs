@@ -10,7 +10,6 @@
 mod address;
 mod assertions;
 mod client;
-mod config;
 mod copy;
 mod doctor;
 mod executable;
@@ -29,8 +28,8 @@ mod preview;
 mod process;
 mod project;
 mod race_reports;
+mod redirect;
 mod requests;
-mod role_names;
 mod sanitizers;
 mod server;
 mod subject;
@@ -42,13 +41,13 @@ mod workloads;
 
 pub use config::released::{Config, Program as ProgramConfig, Ready};
 pub use config::{
-    Client, CodePoints, Driver, Filesystem, FinalCheck, Limits, Restart, Role, Setup, Start,
-    Threads,
+    Client, CodePoints, Driver, Filesystem, FinalCheck, Limits, Need, Restart, Role, Setup, Start,
+    Threads, Workload,
 };
-pub use needs::Need;
 pub use process::Timer;
 pub use server::{Answer, Bytes, Message, Operation, Program, Programs, Said, Service, subject};
-pub use workloads::Workload;
+
+use squall_config::{programs as config, role_names};
 
 /// Runs the tracer and returns its exit code, if squall started this process as a tracer. Returns
 /// `None` immediately in any other process.

@@ -1,183 +1,142 @@
 //! Implements `[config.needs]`: locates the software that a scenario requires, and suggests how to
 //! install it.
 
+use crate::config::{Need, Needs};
 use crate::executable::{locate, locate_on_user_path};
 use crate::validate::{InvalidSetting, invalid};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall::engine::subject::Finding;
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 const PLACEHOLDER_START: &str = "{needs.";
 
-pub(crate) type Needs = BTreeMap<String, Need>;
-
-/// Software that a scenario needs. It comes from exactly one of `debian`, `conda` and `maven`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct Need {
-    /// A file whose presence in the installation directory shows that the software is installed.
-    /// The path may contain `*`.
-    pub has: String,
-    /// The Debian package.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub debian: Option<String>,
-    /// With `debian`: the package's installation directory. A `*` selects the highest version.
-    /// Default: the directory of the program that `has` names.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub dir: Option<String>,
-    /// The conda-forge package, as `NAME=VERSION`. The installation directory is the conda prefix.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub conda: Option<String>,
-    /// Maven artifacts, as `GROUP:ARTIFACT:VERSION`. The installation directory holds their jars
-    /// and those of their dependencies.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub maven: Vec<String>,
-    /// With `maven`: a bill of materials that selects the versions of dependencies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub bom: Option<String>,
+/// Returns the directory in which the software is installed.
+pub(crate) fn installation(need: &Need, name: &str) -> Option<PathBuf> {
+    if let Some(archive) = crate::project::archive() {
+        return archive.needs.iter().find(|it| it.0 == name).map(|it| it.1.clone());
+    }
+    let mut candidates = match (user_installation(name), &need.debian, &need.dir) {
+        (Some(dir), ..) => vec![dir],
+        (None, None, _) if has_other_version(need, &cache_dir(name)) => return None,
+        (None, None, _) => vec![cache_dir(name)],
+        (None, Some(_), Some(pattern)) => matching_paths(pattern),
+        (None, Some(_), None) => {
+            let program =
+                locate(&need.has).or_else(|| locate_on_user_path(&need.has).map(PathBuf::from))?;
+            program.parent().map(Path::to_path_buf).into_iter().collect()
+        }
+    };
+    candidates.retain(|dir| {
+        let dir = glob::Pattern::escape(&dir.to_string_lossy());
+        !matching_paths(&format!("{dir}/{}", need.has)).is_empty()
+    });
+    let newest = candidates.into_iter().max_by_key(|dir| version_numbers(dir))?;
+    std::path::absolute(newest).ok()
 }
 
-impl Need {
-    /// Returns the directory in which the software is installed.
-    pub(crate) fn locate(&self, name: &str) -> Option<PathBuf> {
-        if let Some(archive) = crate::project::archive() {
-            return archive.needs.iter().find(|it| it.0 == name).map(|it| it.1.clone());
-        }
-        let mut candidates = match (user_installation(name), &self.debian, &self.dir) {
-            (Some(dir), ..) => vec![dir],
-            (None, None, _) if self.has_other_version(&cache_dir(name)) => return None,
-            (None, None, _) => vec![cache_dir(name)],
-            (None, Some(_), Some(pattern)) => matching_paths(pattern),
-            (None, Some(_), None) => {
-                let program = locate(&self.has)
-                    .or_else(|| locate_on_user_path(&self.has).map(PathBuf::from))?;
-                program.parent().map(Path::to_path_buf).into_iter().collect()
-            }
-        };
-        candidates.retain(|dir| {
-            let dir = glob::Pattern::escape(&dir.to_string_lossy());
-            !matching_paths(&format!("{dir}/{}", self.has)).is_empty()
-        });
-        let newest = candidates.into_iter().max_by_key(|dir| version_numbers(dir))?;
-        std::path::absolute(newest).ok()
-    }
+/// Returns true if a different version of the software is installed in `dir`.
+fn has_other_version(need: &Need, dir: &Path) -> bool {
+    let Some(package) = &need.conda else {
+        let pom = fs::read_to_string(dir.join("pom.xml"));
+        return pom.is_ok_and(|pom| pom.trim_end() != format_pom(need));
+    };
+    let mut parts = package.split('=').filter(|part| !part.is_empty());
+    let (Some(package), Some(version)) = (parts.next(), parts.next()) else { return false };
+    // Conda records each installed package as `NAME-VERSION-BUILD.json`, and `NAME=1.7` also
+    // selects 1.7.3.
+    let records = dir.join("conda-meta");
+    let prefix = glob::Pattern::escape(&records.to_string_lossy());
+    records.is_dir()
+        && matching_paths(&format!("{prefix}/{package}-{version}[-.]*.json")).is_empty()
+}
 
-    /// Returns true if a different version of the software is installed in `dir`.
-    fn has_other_version(&self, dir: &Path) -> bool {
-        let Some(package) = &self.conda else {
-            let pom = fs::read_to_string(dir.join("pom.xml"));
-            return pom.is_ok_and(|pom| pom.trim_end() != self.pom());
-        };
-        let mut parts = package.split('=').filter(|part| !part.is_empty());
-        let (Some(package), Some(version)) = (parts.next(), parts.next()) else { return false };
-        // Conda records each installed package as `NAME-VERSION-BUILD.json`, and `NAME=1.7` also
-        // selects 1.7.3.
-        let records = dir.join("conda-meta");
-        let prefix = glob::Pattern::escape(&records.to_string_lossy());
-        records.is_dir()
-            && matching_paths(&format!("{prefix}/{package}-{version}[-.]*.json")).is_empty()
+pub(crate) fn finding(need: &Need, name: &str) -> Finding {
+    if let Some(dir) = installation(need, name) {
+        return Finding::satisfied(&format!("{name} is in {}", dir.display()));
     }
-
-    pub(crate) fn finding(&self, name: &str) -> Finding {
-        if let Some(dir) = self.locate(name) {
-            return Finding::satisfied(&format!("{name} is in {}", dir.display()));
-        }
-        let variable = variable_name(name);
-        if let Some(dir) = user_installation(name) {
-            let what = format!("{variable} is {}, which has no {}", dir.display(), self.has);
-            return Finding::missing(&what, &format!("unset {variable}"));
-        }
-        let (dir, has) = (cache_dir(name), &self.has);
-        let what = if self.debian.is_none() && self.has_other_version(&dir) {
-            format!("{name} is not installed: {} has another version", dir.display())
-        } else if self.debian.is_none() && dir.is_dir() {
-            format!("{name} is not installed, or `has` is wrong: {} has no {has}", dir.display())
-        } else {
-            format!("{name} is not installed (or set {variable} to your own directory with {has})")
-        };
-        Finding::missing(&what, &self.install_command(&dir))
+    let variable = variable_name(name);
+    if let Some(dir) = user_installation(name) {
+        let what = format!("{variable} is {}, which has no {}", dir.display(), need.has);
+        return Finding::missing(&what, &format!("unset {variable}"));
     }
+    let (dir, has) = (cache_dir(name), &need.has);
+    let what = if need.debian.is_none() && has_other_version(need, &dir) {
+        format!("{name} is not installed: {} has another version", dir.display())
+    } else if need.debian.is_none() && dir.is_dir() {
+        format!("{name} is not installed, or `has` is wrong: {} has no {has}", dir.display())
+    } else {
+        format!("{name} is not installed (or set {variable} to your own directory with {has})")
+    };
+    Finding::missing(&what, &install_command(need, &dir))
+}
 
-    fn install_command(&self, dir: &Path) -> String {
-        let dir = format!("'{}'", dir.to_string_lossy().replace('\'', r"'\''"));
-        if let Some(package) = &self.debian {
-            return format!("apt-get install --yes --no-install-recommends {package}");
-        }
-        if let Some(package) = &self.conda {
-            return format!(
-                "micromamba create --yes --prefix {dir} --channel conda-forge {package}"
-            );
-        }
+fn install_command(need: &Need, dir: &Path) -> String {
+    let dir = format!("'{}'", dir.to_string_lossy().replace('\'', r"'\''"));
+    if let Some(package) = &need.debian {
+        return format!("apt-get install --yes --no-install-recommends {package}");
+    }
+    if let Some(package) = &need.conda {
+        return format!("micromamba create --yes --prefix {dir} --channel conda-forge {package}");
+    }
+    format!(
+        "mkdir -p {dir} && rm -f {dir}/*.jar && echo '{}' >{dir}/pom.xml && \
+         mvn --quiet --file {dir}/pom.xml dependency:copy-dependencies \
+         -DincludeScope=runtime -DoutputDirectory={dir}",
+        format_pom(need)
+    )
+}
+
+fn format_pom(need: &Need) -> String {
+    let bom = need.bom.as_ref().map_or_else(String::new, |bom| {
         format!(
-            "mkdir -p {dir} && rm -f {dir}/*.jar && echo '{}' >{dir}/pom.xml && \
-             mvn --quiet --file {dir}/pom.xml dependency:copy-dependencies \
-             -DincludeScope=runtime -DoutputDirectory={dir}",
-            self.pom()
+            "<dependencyManagement><dependencies><dependency>{}<type>pom</type>\
+             <scope>import</scope></dependency></dependencies></dependencyManagement>",
+            coordinates_as_xml(bom)
         )
-    }
+    });
+    let dependency = |it: &String| format!("<dependency>{}</dependency>", coordinates_as_xml(it));
+    format!(
+        "<project><modelVersion>4.0.0</modelVersion>{}{bom}<dependencies>{}</dependencies>\
+         </project>",
+        coordinates_as_xml("squall:needs:1"),
+        need.maven.iter().map(dependency).collect::<String>()
+    )
+}
 
-    fn pom(&self) -> String {
-        let bom = self.bom.as_ref().map_or_else(String::new, |bom| {
-            format!(
-                "<dependencyManagement><dependencies><dependency>{}<type>pom</type>\
-                 <scope>import</scope></dependency></dependencies></dependencyManagement>",
-                coordinates_as_xml(bom)
-            )
-        });
-        let dependency =
-            |it: &String| format!("<dependency>{}</dependency>", coordinates_as_xml(it));
-        format!(
-            "<project><modelVersion>4.0.0</modelVersion>{}{bom}<dependencies>{}</dependencies>\
-             </project>",
-            coordinates_as_xml("squall:needs:1"),
-            self.maven.iter().map(dependency).collect::<String>()
-        )
+fn validate_need(need: &Need, name: &str) -> Result<(), InvalidSetting> {
+    let invalid = |message: String| invalid(&["config", "needs", name], message);
+    if !is_valid_name(name, "-_") {
+        return invalid(format!("`{name}` must consist of letters, digits, `-` and `_`"));
     }
-
-    fn validate(&self, name: &str) -> Result<(), InvalidSetting> {
-        let invalid = |message: String| invalid(&["config", "needs", name], message);
-        if !is_valid_name(name, "-_") {
-            return invalid(format!("`{name}` must consist of letters, digits, `-` and `_`"));
-        }
-        let sources = [self.debian.is_some(), self.conda.is_some(), !self.maven.is_empty()];
-        if sources.iter().filter(|is_set| **is_set).count() != 1 {
-            return invalid(format!("`{name}` needs exactly one of `debian`, `conda` and `maven`"));
-        }
-        if self.dir.is_some() && self.debian.is_none() {
-            return invalid("`dir` applies only to `debian`".to_string());
-        }
-        if self.bom.is_some() && self.maven.is_empty() {
-            return invalid("`bom` applies only to `maven`".to_string());
-        }
-        // Package names are inserted unquoted into the suggested shell command, so restrict their
-        // characters.
-        if let Some(it) =
-            self.debian.iter().chain(&self.conda).find(|it| !is_valid_name(it, "+-.=_"))
-        {
-            return invalid(format!("expected a package, such as `consul=1.22.0`, found `{it}`"));
-        }
-        let is_artifact = |it: &str| {
-            it.split(':').count() == 3 && it.split(':').all(|part| is_valid_name(part, "-._"))
-        };
-        if let Some(it) = self.maven.iter().chain(&self.bom).find(|it| !is_artifact(it)) {
-            return invalid(format!("expected `GROUP:ARTIFACT:VERSION`, found `{it}`"));
-        }
-        if self.has.starts_with('/') {
-            return invalid(format!(
-                "`has` must be relative to the directory, found `{}`",
-                self.has
-            ));
-        }
-        let is_pattern = |it: &str| !it.is_empty() && glob::Pattern::new(it).is_ok();
-        match self.dir.iter().chain([&self.has]).find(|it| !is_pattern(it)) {
-            Some(it) => invalid(format!("expected a path, which may contain `*`, found `{it}`")),
-            None => Ok(()),
-        }
+    let sources = [need.debian.is_some(), need.conda.is_some(), !need.maven.is_empty()];
+    if sources.iter().filter(|is_set| **is_set).count() != 1 {
+        return invalid(format!("`{name}` needs exactly one of `debian`, `conda` and `maven`"));
+    }
+    if need.dir.is_some() && need.debian.is_none() {
+        return invalid("`dir` applies only to `debian`".to_string());
+    }
+    if need.bom.is_some() && need.maven.is_empty() {
+        return invalid("`bom` applies only to `maven`".to_string());
+    }
+    // Package names are inserted unquoted into the suggested shell command, so restrict their
+    // characters.
+    if let Some(it) = need.debian.iter().chain(&need.conda).find(|it| !is_valid_name(it, "+-.=_")) {
+        return invalid(format!("expected a package, such as `consul=1.22.0`, found `{it}`"));
+    }
+    let is_artifact = |it: &str| {
+        it.split(':').count() == 3 && it.split(':').all(|part| is_valid_name(part, "-._"))
+    };
+    if let Some(it) = need.maven.iter().chain(&need.bom).find(|it| !is_artifact(it)) {
+        return invalid(format!("expected `GROUP:ARTIFACT:VERSION`, found `{it}`"));
+    }
+    if need.has.starts_with('/') {
+        return invalid(format!("`has` must be relative to the directory, found `{}`", need.has));
+    }
+    let is_pattern = |it: &str| !it.is_empty() && glob::Pattern::new(it).is_ok();
+    match need.dir.iter().chain([&need.has]).find(|it| !is_pattern(it)) {
+        Some(it) => invalid(format!("expected a path, which may contain `*`, found `{it}`")),
+        None => Ok(()),
     }
 }
 
@@ -231,7 +190,7 @@ pub(crate) fn has_placeholder(text: &str) -> bool {
 
 /// Validates `[config.needs]`, and checks that every `{needs.NAME}` in `config` is declared there.
 pub(crate) fn validate(needs: &Needs, config: &Value) -> Result<(), InvalidSetting> {
-    needs.iter().try_for_each(|(name, need)| need.validate(name))?;
+    needs.iter().try_for_each(|(name, need)| validate_need(need, name))?;
     let text = config.to_string();
     let rests = text.split(PLACEHOLDER_START).skip(1);
     let mut names = rests.filter_map(|rest| Some(rest.split_once('}')?.0));
@@ -246,7 +205,7 @@ pub(crate) fn validate(needs: &Needs, config: &Value) -> Result<(), InvalidSetti
 /// Replaces `{needs.NAME}` in all strings of `value`, if the software is installed.
 pub(crate) fn expand(value: &mut Value, needs: &Needs) {
     for (name, need) in needs {
-        if let Some(dir) = need.locate(name) {
+        if let Some(dir) = installation(need, name) {
             let placeholder = format!("{PLACEHOLDER_START}{name}}}");
             edit_strings(value, &|text| text.replace(&placeholder, &dir.to_string_lossy()));
         }
@@ -281,9 +240,9 @@ mod tests {
         let mut value = json!({ "command": ["{needs.source}/a", "{needs.absent}/b"] });
         expand(&mut value, &needs);
         assert_eq!(value["command"], json!([format!("{root}/src/client/a"), "{needs.absent}/b"]));
-        assert_eq!(needs["source"].finding("source").remedy, None);
+        assert_eq!(finding(&needs["source"], "source").remedy, None);
         assert_eq!(
-            needs["absent"].finding("absent").remedy.unwrap(),
+            finding(&needs["absent"], "absent").remedy.unwrap(),
             "apt-get install --yes --no-install-recommends x"
         );
     }

@@ -6,7 +6,7 @@
 
 use crate::needs::cache_root;
 use serde_json::Value;
-use squall::engine::subject::PlanError;
+use squall::engine::subject::{PlanError, PlanKey};
 use squall_tracer::portability::{Archive, HostFiles};
 use std::cell::RefCell;
 use std::io;
@@ -16,7 +16,7 @@ use std::rc::Rc;
 pub(crate) const PLACE: &str = "/squall-project";
 /// The `[config]` key that says where files come from, if not from the working directory. It names
 /// an archive or a project directory.
-pub(crate) const SOURCE_KEY: &str = "files_from";
+pub(crate) const SOURCE_KEY: &str = PlanKey::FilesFrom.name();
 
 thread_local! {
     static SOURCE: RefCell<Option<Source>> = const { RefCell::new(None) };

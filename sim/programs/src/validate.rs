@@ -1,6 +1,7 @@
 //! Checks that a scenario can be run with its programs.
 
-use crate::config::{Client, Config, Limits, Program, parse_signal};
+use crate::config::{Client, Config, Limits, Program};
+use crate::image::parse_signal;
 use crate::{client, placeholders, validate_commands};
 use squall::engine::scenario::fault::{Disk, KindSpec};
 use squall::engine::scenario::{Roster, Scenario};

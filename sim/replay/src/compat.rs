@@ -4,6 +4,7 @@ use crate::{
     CausalCones, CausalOrder, Findings, Key, KeyOutcome, NodeStatus, Panel, Query, Recording,
     Session, StoryStep, View,
 };
+use squall_check::alias;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
 
@@ -25,244 +26,85 @@ pub(crate) mod root {
 }
 
 impl CausalCones {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(
-        recording: &Recording,
-        center: EventId,
-        first: EventId,
-        last: EventId,
-    ) -> CausalCones {
-        Self::new(recording, center, first, last)
+    alias! {
+        fn of = new(
+            recording: &Recording, center: EventId, first: EventId, last: EventId
+        ) -> CausalCones
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn stands(&self, event: EventId) -> CausalOrder {
-        self.causal_order(event)
-    }
+    alias! { fn stands = causal_order(self: &Self, event: EventId) -> CausalOrder }
 }
 
 impl Findings {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn spare(&self) -> usize {
-        self.unnecessary_step_count()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn story(&self) -> Vec<EventId> {
-        self.story_events()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn told(&self, event: EventId) -> Option<&StoryStep> {
-        self.find_step(event)
-    }
+    alias! { fn spare = unnecessary_step_count(self: &Self) -> usize }
+    alias! { fn story = story_events(self: &Self) -> Vec<EventId> }
+    alias! { fn told = find_step(self: &Self, event: EventId) -> Option<&StoryStep> }
 }
 
 impl NodeStatus {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn after(kind: EventKind) -> Option<NodeStatus> {
-        Self::after_event(kind)
-    }
+    alias! { fn after = after_event(kind: EventKind) -> Option<NodeStatus> }
 }
 
 impl Panel {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn about(self) -> &'static [&'static str] {
-        self.help_text()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn short(self) -> &'static str {
-        self.short_name()
-    }
+    alias! { fn about = help_text(self: Self) -> &'static [&'static str] }
+    alias! { fn short = short_name(self: Self) -> &'static str }
 }
 
 impl Query {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn wants(&self, recording: &Recording, event: &Event) -> bool {
-        self.matches(recording, event)
-    }
+    alias! { fn wants = matches(self: &Self, recording: &Recording, event: &Event) -> bool }
 }
 
 impl Recording {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn at_time(&self, at: Time) -> EventId {
-        self.event_at_time(at)
+    alias! { fn at_time = event_at_time(self: &Self, at: Time) -> EventId }
+    alias! { fn before = count_events_before(self: &Self, at: Time) -> usize }
+    alias! {
+        fn between = events_between(
+            self: &Self, first: EventId, last: EventId
+        ) -> impl DoubleEndedIterator<Item = Event> + ExactSizeIterator
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn before(&self, at: Time) -> usize {
-        self.count_events_before(at)
+    alias! {
+        fn change = find_change(
+            self: &Self, node: usize, field: Option<&str>, from: EventId, later: bool
+        ) -> Option<EventId>
     }
-
-    #[doc(hidden)]
-    pub fn between(
-        &self,
-        first: EventId,
-        last: EventId,
-    ) -> impl DoubleEndedIterator<Item = Event> + ExactSizeIterator {
-        self.events_between(first, last)
+    alias! { fn changed = changed_fields(self: &Self, event: &Event) -> impl Iterator<Item = &str> }
+    alias! { fn end = end_time(self: &Self) -> Time }
+    alias! { fn ending = describe_ending(self: &Self) -> String }
+    alias! { fn is_cut = is_partitioned(self: &Self, at: EventId) -> bool }
+    alias! { fn lane = event_lane(self: &Self, event: &Event) -> Option<usize> }
+    alias! {
+        fn lane_after = next_on_lane(self: &Self, lane: usize, event: EventId) -> Option<EventId>
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn change(
-        &self,
-        node: usize,
-        field: Option<&str>,
-        from: EventId,
-        later: bool,
-    ) -> Option<EventId> {
-        self.find_change(node, field, from, later)
+    alias! {
+        fn lane_before = previous_on_lane(
+            self: &Self, lane: usize, event: EventId
+        ) -> Option<EventId>
     }
-
-    #[doc(hidden)]
-    pub fn changed(&self, event: &Event) -> impl Iterator<Item = &str> {
-        self.changed_fields(event)
+    alias! { fn last = last_event_id(self: &Self) -> EventId }
+    alias! { fn place = describe_location(self: &Self, event: &Event) -> String }
+    alias! {
+        fn roles = role_changes(self: &Self, node: usize) -> impl Iterator<Item = (EventId, &str)>
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn end(&self) -> Time {
-        self.end_time()
+    alias! { fn side = partition_side(self: &Self, id: NodeId, at: EventId) -> &str }
+    alias! { fn strikes = fault_events(self: &Self) -> &[EventId] }
+    alias! {
+        fn values = field_changes(
+            self: &Self, node: usize, field: &str
+        ) -> impl Iterator<Item = (EventId, Option<&str>)>
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn ending(&self) -> String {
-        self.describe_ending()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_cut(&self, at: EventId) -> bool {
-        self.is_partitioned(at)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn lane(&self, event: &Event) -> Option<usize> {
-        self.event_lane(event)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn lane_after(&self, lane: usize, event: EventId) -> Option<EventId> {
-        self.next_on_lane(lane, event)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn lane_before(&self, lane: usize, event: EventId) -> Option<EventId> {
-        self.previous_on_lane(lane, event)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn last(&self) -> EventId {
-        self.last_event_id()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn place(&self, event: &Event) -> String {
-        self.describe_location(event)
-    }
-
-    #[doc(hidden)]
-    pub fn roles(&self, node: usize) -> impl Iterator<Item = (EventId, &str)> {
-        self.role_changes(node)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn side(&self, id: NodeId, at: EventId) -> &str {
-        self.partition_side(id, at)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn strikes(&self) -> &[EventId] {
-        self.fault_events()
-    }
-
-    #[doc(hidden)]
-    pub fn values(
-        &self,
-        node: usize,
-        field: &str,
-    ) -> impl Iterator<Item = (EventId, Option<&str>)> {
-        self.field_changes(node, field)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn whole(&self, event: &Event) -> Event {
-        self.event_with_text(event)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn words(&self, event: &Event) -> String {
-        self.describe_event(event)
-    }
+    alias! { fn whole = event_with_text(self: &Self, event: &Event) -> Event }
+    alias! { fn words = describe_event(self: &Self, event: &Event) -> String }
 }
 
 impl<'a> Session<'a> {
-    #[doc(hidden)]
-    pub fn perform(&mut self, reply: KeyOutcome) -> KeyOutcome {
-        self.perform_action(reply)
-    }
-
-    #[doc(hidden)]
-    pub fn press(&mut self, key: Key, page: u16) -> KeyOutcome {
-        self.handle_key(key, page)
-    }
-
-    #[doc(hidden)]
-    pub fn settle(&mut self) -> bool {
-        self.select_pending_panel()
-    }
+    alias! { fn perform = perform_action(self: &mut Self, reply: KeyOutcome) -> KeyOutcome }
+    alias! { fn press = handle_key(self: &mut Self, key: Key, page: u16) -> KeyOutcome }
+    alias! { fn settle = select_pending_panel(self: &mut Self) -> bool }
 }
 
 impl View {
-    #[doc(hidden)]
-    pub fn choose(&mut self, recording: &Recording) {
-        self.rebuild_rows(recording);
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn hides(&self) -> bool {
-        self.is_filtered()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn node(&self, recording: &Recording) -> Option<usize> {
-        self.selected_node(recording)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn open(recording: &Recording, command: &str) -> View {
-        Self::new(recording, command)
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn row(&self) -> usize {
-        self.cursor_row()
-    }
+    alias! { fn choose = rebuild_rows(self: &mut Self, recording: &Recording) }
+    alias! { fn hides = is_filtered(self: &Self) -> bool }
+    alias! { fn node = selected_node(self: &Self, recording: &Recording) -> Option<usize> }
+    alias! { fn open = new(recording: &Recording, command: &str) -> View }
+    alias! { fn row = cursor_row(self: &Self) -> usize }
 }

@@ -2,6 +2,7 @@
 
 use crate::NodeStatus;
 use crate::recording::Recording;
+use squall_engine::class::EventClass;
 use squall_engine::digest::Digest;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId};
@@ -70,7 +71,14 @@ impl RunState for RecordedState<'_> {
         let field = |name| Some((name, recording.field(node, name, *at)?));
         let fields = recording.field_names(node).filter_map(field);
         *view = View::from_fields(recording.role(node, *at), fields);
+        if recording.has_programs() {
+            view.classify(&|name| recording.field_class(node, name));
+        }
         *view != View::default()
+    }
+
+    fn class(&self, event: EventId) -> EventClass {
+        self.recording.class(event)
     }
 
     fn logs(&self, event: EventId) -> Vec<LogRecord> {

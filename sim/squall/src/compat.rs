@@ -2,6 +2,7 @@
 
 use crate::channel::{Closed, OneshotReceiver, OneshotSender, WatchReceiver, WatchSender};
 use crate::{Handle, Message, Programs, TaskNode};
+use squall_check::alias;
 use squall_engine::node::Context;
 use squall_engine::view::View;
 use std::path::PathBuf;
@@ -34,9 +35,10 @@ pub(crate) mod strategies {
 }
 
 impl<M: Message> Handle<M> {
-    #[doc(hidden)]
-    pub fn tell(&self, action: impl FnOnce(&mut Context<'_, TaskNode<M>>) + 'static) {
-        self.with_context(action);
+    alias! {
+        fn tell = with_context(
+            self: &Self, action: impl FnOnce(&mut Context<'_, TaskNode<M>>) + 'static
+        )
     }
 
     #[doc(hidden)]
@@ -47,17 +49,11 @@ impl<M: Message> Handle<M> {
         self.query_context::<R>(ask).await
     }
 
-    #[doc(hidden)]
-    pub fn show(&self, show: impl FnOnce(&mut View)) {
-        self.update_view(show);
-    }
+    alias! { fn show = update_view(self: &Self, show: impl FnOnce(&mut View)) }
 }
 
 impl Programs {
-    #[doc(hidden)]
-    pub fn by(self, squall: impl Into<PathBuf>) -> Programs {
-        self.with_executable(squall)
-    }
+    alias! { fn by = with_executable(self: Self, squall: impl Into<PathBuf>) -> Programs }
 }
 
 impl<T> WatchReceiver<T> {
@@ -69,22 +65,12 @@ impl<T> WatchReceiver<T> {
 }
 
 impl crate::Check {
-    #[doc(hidden)]
-    pub fn overlook(self, warning: &str) -> Self {
-        self.allow(warning)
-    }
-
-    #[doc(hidden)]
-    pub fn twice_every(self, seeds: u32) -> Self {
-        self.check_determinism_every(seeds)
-    }
+    alias! { fn overlook = allow(self: Self, warning: &str) -> Self }
+    alias! { fn twice_every = check_determinism_every(self: Self, seeds: u32) -> Self }
 }
 
 impl<T> OneshotSender<T> {
-    #[doc(hidden)]
-    pub fn keep(self, value: T) {
-        self.send(value);
-    }
+    alias! { fn keep = send(self: Self, value: T) }
 }
 
 impl<T> OneshotReceiver<T> {
@@ -96,8 +82,5 @@ impl<T> OneshotReceiver<T> {
 }
 
 impl<T> WatchSender<T> {
-    #[doc(hidden)]
-    pub fn show(&self, value: T) {
-        self.send(value);
-    }
+    alias! { fn show = send(self: &Self, value: T) }
 }

@@ -8,16 +8,20 @@ use std::collections::BTreeMap;
 
 /// The workspace crates that each crate may depend on. A name in parentheses is the feature that
 /// must gate the dependency.
-const ALLOWED: [(&str, &[&str]); 10] = [
+const ALLOWED: [(&str, &[&str]); 11] = [
     ("squall-checkers", &[]),
     ("squall-check", &["squall-checkers"]),
     ("squall-engine", &["squall-check"]),
+    ("squall-config", &["squall-engine", "squall-check"]),
     ("squall-explore", &["squall-engine", "squall-check"]),
     ("squall-replay", &["squall-explore", "squall-engine", "squall-check"]),
-    ("squall-cli", &["squall-explore", "squall-replay", "squall-engine", "squall-check"]),
+    (
+        "squall-cli",
+        &["squall-config", "squall-explore", "squall-replay", "squall-engine", "squall-check"],
+    ),
     ("squall", &["squall-explore", "squall-engine", "squall-check", "squall-cli (cli)"]),
     ("squall-tracer", &[]),
-    ("squall-programs", &["squall", "squall-tracer"]),
+    ("squall-programs", &["squall", "squall-config", "squall-tracer"]),
     ("squall-scenarios", &["squall-programs", "squall-protocols", "squall", "squall-cli"]),
 ];
 

@@ -27,7 +27,11 @@ pub(super) fn assert_evidence_is_shown(run: &Value, verdict: &Output, screen: &O
 
 /// Asserts that the story of `explain` includes every fault that the failure needs.
 pub(super) fn assert_story_has_needed_faults(explain: &Output) {
-    let Some((story, needs)) = explain.stdout.split_once("\nneeds\n") else { return };
+    let Some((story, needs)) = explain.stdout.split_once("\nneeds\n") else {
+        // `explain` omits the section only if the plan has nothing but thread delays to remove.
+        assert!(explain.stdout.contains("\nthreads\n"), "no section `needs`: {explain}");
+        return;
+    };
     let faults =
         needs.lines().filter(|it| it.starts_with("  fault ") && !it.ends_with("not needed"));
     for fault in faults {

@@ -193,7 +193,7 @@ assert done <= stored <= len(likes), 'lost' + ' likes'"""]"#;
 pub(crate) fn wrong_requests_and_pointers_never_pass() {
     let project = Project::with_operations("wrong", LIKES);
     let run = "run it.toml --seed 1 --set chaos={} --set config.operations";
-    project.expect(&format!("{run}.count.result=/missing"), 1, &["no read succeeded"]);
+    project.expect(&format!("{run}.count.result=/missing"), 2, &["has `/missing`; one is {"]);
     project.expect(&format!("{run}.count.result=''"), 2, &["its `result` to be an integer"]);
     let project = Project::with_operations("wrong", "operations.only.http = 'POST /forbidden'");
     project.expect("run it.toml --seed 1", 1, &["no operation succeeded"]);

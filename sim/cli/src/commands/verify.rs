@@ -10,7 +10,7 @@ use crate::options::{LimitArgs, heading};
 use crate::output::formatting::{format_count, shell_quote_path};
 use serde_json::{Value, json};
 use squall_engine::subject::Subject;
-use squall_explore::repro::{FailureRate, StoredRepro, update_checksums};
+use squall_explore::repro::{FailureRate, Origin, StoredRepro, update_checksums};
 use squall_explore::verify::{self, FailedRun, Verdict, Verification};
 use squall_explore::{Executor, WorkerPool, files};
 use std::fs;
@@ -84,11 +84,11 @@ pub(crate) fn verify(
             console.print_title(&format!("{path} · {signature}"))?;
         }
         let packed = repro_file::is_archive(path).then_some(ARCHIVE_NOTE);
-        let recorded_text = repro.origin.text.clone();
+        let recorded = repro.origin.clone();
         if packed.is_none() && !options.measure {
             scenario_edits::apply(catalogue, subject, &mut repro, console);
         }
-        let has_new_settings = repro.origin.text != recorded_text;
+        let before_edits = (repro.origin.text != recorded.text).then_some(recorded);
         for note in repro.notes.iter().map(String::as_str).chain(packed) {
             let line = format!("squall: note: {path}: {note}");
             console.eprint_line(&repro_file::escape_newlines(&line));
@@ -97,7 +97,7 @@ pub(crate) fn verify(
         let deadline = clock().saturating_add(time_limit);
         let stop = &|| interrupted() || clock() >= deadline;
         let executor = Executor::new(subject, clock, create_hang_watchdog(timeout));
-        let mut case = Case { path, repro, has_new_settings, options, executor, stop };
+        let mut case = Case { path, repro, before_edits, options, executor, stop };
         exit = exit.max_severity(if options.measure {
             case.measure(console)?
         } else {
@@ -147,8 +147,8 @@ fn read_failure<'a>(
 struct Case<'a> {
     path: &'a str,
     repro: StoredRepro,
-    /// Whether `repro` has program settings that the file at `path` lacks.
-    has_new_settings: bool,
+    /// The recorded scenario, if `repro` has program settings that the file at `path` lacks.
+    before_edits: Option<Origin>,
     options: &'a VerifyArgs,
     executor: Executor<'a>,
     stop: &'a dyn Fn() -> bool,
@@ -213,6 +213,11 @@ impl Case<'_> {
             && let Some(reason) = lost_checks::find(&mut self.executor, &self.repro)
         {
             result.verdict = Verdict::Vacuous(reason);
+        } else if let (Verdict::Fixed, Some(recorded)) = (&result.verdict, &self.before_edits)
+            && let Some(reason) =
+                lost_checks::find_lost_link(&mut self.executor, recorded, &self.repro.origin)
+        {
+            result.verdict = Verdict::Vacuous(reason);
         }
         let file = result.failure.as_ref().map(|failure| self.save(failure)).transpose()?;
         self.print_result(&result, file.as_deref(), console)
@@ -222,7 +227,7 @@ impl Case<'_> {
     /// the path of the existing repro.
     fn save(&mut self, failure: &FailedRun) -> Result<String, CliError> {
         let FailedRun { run, is_shrunk, .. } = failure;
-        if !self.has_new_settings
+        if self.before_edits.is_none()
             && run.plan == self.repro.plan
             && self.repro.digest == Some(run.report.outcome.digest.to_string())
             && self.repro.has_symptom_of(run)

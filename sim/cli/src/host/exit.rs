@@ -1,6 +1,7 @@
 //! Exit codes and the error type of commands.
 
 use crate::host::console::Console;
+use squall_config::compose::ComposeError;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::PlanError;
 use squall_explore::text::to_single_line;
@@ -95,6 +96,12 @@ pub(crate) enum CliError {
 impl From<ScenarioError> for CliError {
     fn from(error: ScenarioError) -> CliError {
         CliError::Scenario(error)
+    }
+}
+
+impl From<ComposeError> for CliError {
+    fn from(error: ComposeError) -> CliError {
+        CliError::Usage(error.0)
     }
 }
 

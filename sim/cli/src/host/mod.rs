@@ -7,3 +7,4 @@ pub(crate) mod invocation;
 pub(crate) mod node_names;
 pub(crate) mod paths;
 pub(crate) mod signals;
+pub(crate) mod slow_build;

@@ -7,6 +7,7 @@ use crate::output::formatting::format_count;
 use squall_engine::plan::Plan;
 use squall_engine::subject::{Planner, Subject};
 use squall_engine::trace::Reader;
+use squall_explore::RunHandles;
 use squall_explore::bound_chart::format_bound_chart;
 use squall_explore::explain::{
     Explanation, NeededDelays, Options, Scope, explain_with, find_needed_delays,
@@ -23,10 +24,12 @@ pub(crate) fn explain_with_progress(
     console: &mut Console<'_>,
     limits: SearchLimits,
 ) -> Result<(Explanation, u64), CliError> {
-    let (stop, many) = (limits.stop_condition(console), limits.parallel_runner(subject, console));
+    let (stop, handles) = (limits.stop_condition(console), RunHandles::with_new_cache());
+    let many = limits.parallel_runner(subject, console, &handles);
     let mut options = Options::from(scope);
     (options.stop, options.many) = (&stop, many.as_deref());
-    let mut executor = limits.executor(subject, console);
+    options.handles = Some(&handles);
+    let mut executor = limits.executor(subject, console).with_handles(&handles);
     let (mut runner, mut run_ns) = (executor.runner(), None);
     let mut run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
         runner(plan, reader).inspect(|finished| run_ns = run_ns.or(Some(finished.wall_ns)))

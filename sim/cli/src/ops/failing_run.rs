@@ -3,6 +3,7 @@
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
+use crate::host::slow_build;
 use crate::ops::limits::SearchLimits;
 use crate::ops::repro_file::Substitute;
 use crate::ops::{inputs, repro_file};
@@ -79,6 +80,7 @@ pub(crate) fn load_failing_run<'a>(
     let [selected] = selected.as_slice() else {
         return Err(CliError::Usage(format!("{source} matches several scenarios; name one")));
     };
+    slow_build::note_for_programs(selected.planner.subject(), console);
     let plan = selected.planner.plan(seed)?;
     let origin = repro_file::build_origin(selected, seed, sets);
     Ok(FailingRun { subject: selected.planner.subject(), plan, origin, is_shrunk: false, name })

@@ -3,16 +3,16 @@
 //! The syntax of an argument determines whether it is a name or a path. Names are looked up only in
 //! the catalogue, and paths only in the file system.
 
-use super::compose::{self, Location, Runtime, is_compose_file};
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::host::node_names;
 use crate::output::formatting::{shell_quote, shell_quote_path};
 use glob::{MatchOptions, Pattern};
+use squall_config::compose::{self, Location, Runtime, is_compose_file};
 use squall_engine::scenario::error::closest_match;
 use squall_engine::scenario::{Document, ScenarioError, schema};
-use squall_engine::subject::{Planner, Subject};
+use squall_engine::subject::{PlanKey, Planner, Subject};
 use squall_engine::units::Span;
 use squall_explore::seeds;
 use squall_explore::sweep::Variant;
@@ -224,7 +224,7 @@ fn is_harness(catalogue: &Catalogue, document: &Document) -> bool {
     let mut document = document.clone();
     let subject = document.set("chaos={}").and_then(|()| find_subject(catalogue, &document));
     let typed = subject.and_then(|subject| subject.typed(&document));
-    typed.is_ok_and(|(_, config)| config.get("test_commands").is_some())
+    typed.is_ok_and(|(_, config)| config.get(PlanKey::TestCommands.name()).is_some())
 }
 
 pub(crate) fn parse_catalogue_scenario(name: &str, text: &str) -> Result<Document, CliError> {

@@ -5,6 +5,7 @@ use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs;
 use crate::options::SearchArgs;
 use squall_engine::subject::Subject;
+use squall_explore::RunHandles;
 use squall_explore::shrink::RunMany;
 use squall_explore::{Executor, WorkerPool};
 use std::time::Duration;
@@ -68,6 +69,7 @@ impl SearchLimits {
         self,
         subject: &'a dyn Subject,
         console: &Console<'c>,
+        handles: &'a RunHandles,
     ) -> Option<Box<RunMany<'a>>> {
         if self.jobs == 1 {
             return None;
@@ -76,7 +78,7 @@ impl SearchLimits {
             (0..self.jobs).map(|_| create_hang_watchdog(self.handler_timeout)).collect();
         let (pool, stop) =
             (WorkerPool::new(subject, console.clock, watchdogs), self.stop_condition(console));
-        Some(Box::new(move |plans| pool.run_until(plans, &stop)))
+        Some(Box::new(move |plans| pool.run_with_handles(plans, &stop, handles)))
     }
 }
 

@@ -1,7 +1,6 @@
 //! Operations that several commands share, such as resolving inputs and loading repros.
 
 pub(crate) mod baseline;
-pub(crate) mod compose;
 pub(crate) mod determinism;
 pub(crate) mod explanation;
 pub(crate) mod failing_run;

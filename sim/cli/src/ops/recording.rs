@@ -3,6 +3,7 @@
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, create_hang_watchdog};
 use crate::host::exit::CliError;
+use crate::host::slow_build;
 use crate::ops::inputs::SelectedScenario;
 use crate::ops::load_progress::LoadProgress;
 use crate::ops::run_progress::{RunProgress, show_on_stderr};
@@ -14,8 +15,9 @@ use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::subject::Subject;
 use squall_engine::trace::Reader;
+use squall_explore::RunHandles;
 use squall_explore::files::{self, format_read_error};
-use squall_explore::job;
+use squall_explore::job::Job;
 use squall_explore::log_filter;
 use squall_explore::repro::{Origin, StoredRepro};
 use squall_explore::sweep::failures::FailureIndex;
@@ -42,6 +44,17 @@ pub(crate) fn load_run<'a>(
     source: &SourceArgs,
     console: &mut Console<'_>,
 ) -> Result<LoadedRun<'a>, CliError> {
+    load_run_in_job(catalogue, source, None, console)
+}
+
+/// Like [`load_run`]. A `job` receives the progress of the runs, and can cancel them.
+pub(crate) fn load_run_in_job<'a>(
+    catalogue: &'a Catalogue,
+    source: &SourceArgs,
+    job: Option<&Job>,
+    console: &mut Console<'_>,
+) -> Result<LoadedRun<'a>, CliError> {
+    let handles = &RunHandles::default().with_job(job);
     let name = source.source.as_str();
     let args = format!("{}{}", shell_quote_path(name), source.limit.format_flags());
     let timeout = source.limit.parse_handler_timeout()?;
@@ -58,13 +71,15 @@ pub(crate) fn load_run<'a>(
         let (subject, repro) = repro_file::read(catalogue, name)?;
         repro_file::announce_commands(subject, &repro, name, console);
         repro_file::warn_changed_files(subject, &repro, name, console);
-        let mut recording = record_with_progress(subject, repro.plan.clone(), timeout, console)?;
+        let mut recording =
+            record_with_progress(subject, repro.plan.clone(), timeout, handles, console)?;
         let mut is_shrunk = repro.is_shrunk(Some(subject));
-        let executor = &mut Executor::new(subject, console.clock, create_hang_watchdog(timeout));
+        let executor = &mut Executor::new(subject, console.clock, create_hang_watchdog(timeout))
+            .with_handles(handles);
         if let Some(substitute) =
             repro_file::find_substitute(executor, (name, &repro), &recording.outcome, console)?
         {
-            recording = record_with_progress(subject, substitute.plan, timeout, console)?;
+            recording = record_with_progress(subject, substitute.plan, timeout, handles, console)?;
             is_shrunk = substitute.is_shrunk;
         }
         let code = Some((subject, repro.repro.origin));
@@ -72,7 +87,8 @@ pub(crate) fn load_run<'a>(
     }
     let (selected, seed) = select_seed(catalogue, source, console)?;
     let (subject, plan) = (selected.planner.subject(), selected.planner.plan(seed)?);
-    let recording = record_with_progress(subject, plan, timeout, console)?;
+    slow_build::note_for_programs(subject, console);
+    let recording = record_with_progress(subject, plan, timeout, handles, console)?;
     let sets: String =
         source.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
     let origin = repro_file::build_origin(&selected, seed, &source.sets);
@@ -167,38 +183,42 @@ pub(crate) fn record_run(
     subject: &dyn Subject,
     plan: Plan,
     timeout: Duration,
+    handles: &RunHandles,
     clock: &dyn Fn() -> Duration,
 ) -> Result<Recording, CliError> {
-    let show = |text: &str| job::report_progress(text.to_string());
+    let show = |text: &str| handles.job.iter().for_each(|job| job.report_progress(text.into()));
     let mut progress = RunProgress::for_recording(subject, &plan, clock, true, show);
-    record(subject, plan, timeout, clock, progress.as_mut().map(|progress| progress as _))
+    record(subject, plan, timeout, handles, clock, progress.as_mut().map(|progress| progress as _))
 }
 
 fn record_with_progress(
     subject: &dyn Subject,
     plan: Plan,
     timeout: Duration,
+    handles: &RunHandles,
     console: &mut Console<'_>,
 ) -> Result<Recording, CliError> {
-    if job::is_active() {
-        return record_run(subject, plan, timeout, console.clock);
+    if handles.job.is_some() {
+        return record_run(subject, plan, timeout, handles, console.clock);
     }
     let (clock, is_terminal) = (console.clock, console.err_is_terminal);
     let show = show_on_stderr(console.err, is_terminal);
     let mut progress = RunProgress::for_recording(subject, &plan, clock, is_terminal, show);
-    record(subject, plan, timeout, clock, progress.as_mut().map(|progress| progress as _))
+    record(subject, plan, timeout, handles, clock, progress.as_mut().map(|progress| progress as _))
 }
 
 fn record(
     subject: &dyn Subject,
     plan: Plan,
     timeout: Duration,
+    handles: &RunHandles,
     clock: &dyn Fn() -> Duration,
     progress: Option<&mut dyn Reader>,
 ) -> Result<Recording, CliError> {
     let mut builder = RecordingBuilder::new(&plan, &subject.facts().kinds);
     let mut readers = Readers::default().and(Some(&mut builder)).and(progress);
     let run = Executor::new(subject, clock, create_hang_watchdog(timeout))
+        .with_handles(handles)
         .run(plan, readers.as_reader())?;
     if let (Ending::Undecided(report), 0) = (&run.report.outcome.ending, run.report.outcome.events)
     {

@@ -4,13 +4,13 @@ use crate::catalogue::Catalogue;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::CliError;
 use crate::ops::baseline::{read_baseline, write_baseline};
-use crate::ops::recording::{LoadedRun, find_sibling_repro, load_run, prepare_for_people};
+use crate::ops::recording::{LoadedRun, find_sibling_repro, load_run_in_job, prepare_for_people};
 use crate::ops::repro_file::{self, planner_from_origin};
 use crate::ops::what_if::ReplayRunner;
 use crate::options::SourceArgs;
 use crate::output::formatting::shell_quote_path;
-use squall_explore::job;
-use squall_explore::prefix_cache::PrefixCache;
+use squall_explore::RunHandles;
+use squall_explore::job::Job;
 use squall_explore::repro::Origin;
 use squall_explore::sweep::{Finding, KnownFailures};
 use squall_replay::{Backend, LoadedRepro, Recording, Runner};
@@ -28,7 +28,12 @@ pub(crate) struct ReplayBackend<'a> {
 
 impl<'a> ReplayBackend<'a> {
     /// Loads a file, and adds what the command line would print about it to `notes`.
-    fn load_file(&self, path: &str, notes: &mut Vec<u8>) -> Result<LoadedRun<'a>, String> {
+    fn load_file(
+        &self,
+        path: &str,
+        job: &Job,
+        notes: &mut Vec<u8>,
+    ) -> Result<LoadedRun<'a>, String> {
         let mut console = Console {
             input: &mut io::empty(),
             out: &mut io::sink(),
@@ -38,19 +43,20 @@ impl<'a> ReplayBackend<'a> {
             no_color: true,
             program: self.program.clone(),
             clock: self.clock,
-            interrupted: &job::is_cancelled,
+            interrupted: &|| job.is_cancelled(),
             entropy: &|| 0,
             environment: &|_| None,
             paint: OutputStyle::default(),
         };
         let source = SourceArgs { source: path.to_string(), ..self.source.clone() };
-        load_run(self.catalogue, &source, &mut console).map_err(CliError::into_message)
+        load_run_in_job(self.catalogue, &source, Some(job), &mut console)
+            .map_err(CliError::into_message)
     }
 
     /// Reads the trace file next to a repro. Returns `None` if the trace has a different plan.
-    fn load_trace(&self, repro: &Path) -> Option<LoadedRun<'a>> {
+    fn load_trace(&self, repro: &Path, job: &Job) -> Option<LoadedRun<'a>> {
         let trace = repro.with_extension("trace").display().to_string();
-        let mut run = self.load_file(&trace, &mut Vec::new()).ok()?;
+        let mut run = self.load_file(&trace, job, &mut Vec::new()).ok()?;
         let (path, _) = find_sibling_repro(&trace, &run.recording.header.plan)?;
         if let Ok((subject, stored)) = repro_file::read(self.catalogue, &path) {
             // What-ifs need the repro's plan, whose paths are resolved for this host.
@@ -62,13 +68,20 @@ impl<'a> ReplayBackend<'a> {
 }
 
 impl Backend for ReplayBackend<'_> {
-    fn with_runner(&self, run: &Recording, origin: &Origin, work: &mut dyn FnMut(&mut dyn Runner)) {
+    fn with_runner(
+        &self,
+        run: &Recording,
+        origin: &Origin,
+        handles: &RunHandles,
+        work: &mut dyn FnMut(&mut dyn Runner),
+    ) {
         let Some(subject) = self.catalogue.subject(&run.header.plan.scenario.protocol) else {
             return;
         };
         work(&mut ReplayRunner {
             subject,
             origin: origin.clone(),
+            handles: handles.clone(),
             planner: planner_from_origin(subject, origin).as_ref(),
             program: self.program.clone(),
             flags: self.source.limit.format_flags(),
@@ -77,12 +90,11 @@ impl Backend for ReplayBackend<'_> {
         });
     }
 
-    fn load(&self, repro: &Path) -> Result<LoadedRepro, String> {
+    fn load(&self, repro: &Path, job: &Job) -> Result<LoadedRepro, String> {
         let (path, mut notes) = (repro.display().to_string(), Vec::new());
-        let _scope = PrefixCache::bypass();
-        let LoadedRun { mut recording, code, .. } = match self.load_trace(repro) {
+        let LoadedRun { mut recording, code, .. } = match self.load_trace(repro, job) {
             Some(run) => run,
-            None => self.load_file(&path, &mut notes)?,
+            None => self.load_file(&path, job, &mut notes)?,
         };
         prepare_for_people(&mut recording, &path);
         let flags = self.source.limit.format_flags();

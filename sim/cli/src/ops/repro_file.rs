@@ -5,6 +5,7 @@
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
+use crate::host::slow_build;
 use crate::ops::inputs::{self, SelectedScenario, UNKNOWN_PROTOCOL_HINT};
 use crate::output::formatting::shell_quote;
 use squall_engine::plan::Plan;
@@ -83,6 +84,7 @@ pub(crate) fn warn_changed_files(
     path: &str,
     console: &mut Console<'_>,
 ) {
+    slow_build::note_for_programs(subject, console);
     for note in &repro.notes {
         console.eprint_line(&escape_newlines(&format!("squall: note: {path}: {note}")));
     }

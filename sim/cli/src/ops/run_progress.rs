@@ -6,6 +6,7 @@ use squall_engine::event::Event;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
 use squall_engine::trace::{Reader, RunState};
+use squall_engine::units::Span;
 use std::io::Write;
 use std::time::Duration;
 
@@ -72,13 +73,20 @@ impl<'a, F: FnMut(&str)> RunProgress<'a, F> {
         RunProgress { clock, show, seed, duration_ns, interval, next_update, has_shown: false }
     }
 
-    fn update(&mut self, simulated_ns: u64) {
+    /// Returns true if the next status line is due, and then schedules the one after it.
+    fn take_turn(&mut self) -> bool {
         let now = (self.clock)();
         if now < self.next_update {
+            return false;
+        }
+        (self.next_update, self.has_shown) = (now + self.interval, true);
+        true
+    }
+
+    fn update(&mut self, simulated_ns: u64) {
+        if !self.take_turn() {
             return;
         }
-        self.next_update = now + self.interval;
-        self.has_shown = true;
         let [simulated, duration] = [simulated_ns, self.duration_ns].map(format_duration);
         let state = match simulated_ns {
             0 => "starting".to_string(),
@@ -96,6 +104,13 @@ impl<F: FnMut(&str)> Reader for RunProgress<'_, F> {
 
     fn wants_logs(&self) -> bool {
         false
+    }
+
+    fn boot_step(&mut self, elapsed: Span, node: &str, _: &[String]) {
+        if self.take_turn() {
+            let elapsed = format_duration(elapsed.as_nanos());
+            (self.show)(&format!("seed {}: booting, {elapsed} simulated, in {node}", self.seed));
+        }
     }
 
     fn event(&mut self, event: &Event, _: &dyn RunState) {
@@ -150,6 +165,17 @@ mod tests {
             stderr_of_run(true, &[100, 3_000, 3_100, 3_200]),
             "\r\x1b[2Kseed 7: 2 s of 10 s simulated\r\x1b[2Kseed 7: 4 s of 10 s simulated\r\x1b[2K"
         );
+    }
+
+    #[test]
+    fn boot_shows_progress() {
+        let (now, mut lines) = (Cell::new(Duration::ZERO), Vec::new());
+        let (clock, show) = (|| now.get(), |line: &str| lines.push(line.to_string()));
+        let mut progress = RunProgress::new(7, SECOND, &clock, true, show);
+        now.set(TERMINAL_DELAY);
+        progress.boot_step(Span::secs(2), "db1", &[]);
+        drop(progress);
+        assert_eq!(lines, ["seed 7: booting, 2 s simulated, in db1", ""]);
     }
 
     #[test]

@@ -3,9 +3,11 @@
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::ops::{inputs, repro_file};
-use serde_json::Value;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use squall_config::programs::Config;
 use squall_engine::plan::Plan;
-use squall_engine::subject::Subject;
+use squall_engine::subject::{PlanKey, ProgramPlan, Subject};
 use squall_explore::repro::{Origin, StoredRepro};
 use squall_explore::shrink::diff_settings;
 use std::path::Path;
@@ -30,34 +32,64 @@ pub(crate) fn apply(
     }
     let edited = Origin { text: text.to_string(), ..repro.origin.clone() };
     let Some(old) = repro_file::regenerate_plan(subject, &repro.origin) else { return };
-    let test = |plan: &Plan| if subject.starts_programs() { test_of(plan) } else { plan.clone() };
     let kept = "so the repro keeps all of its recorded settings";
     let Some(new) = repro_file::regenerate_plan(subject, &edited) else {
-        return repro.notes.push(format!("{file} is invalid, {kept}"));
+        return repro.notes.push(format!("{file} is invalid, {kept}; `run` shows the error"));
     };
-    if test(&new) != test(&old) {
-        let changes = diff_settings(&test(&old), &test(&new));
+    let (old_test, new_test) = if subject.starts_programs() {
+        (test_of(&without_former_jobs(&old, &new)), test_of(&new))
+    } else {
+        (old.clone(), new.clone())
+    };
+    if new_test != old_test {
+        let changes = diff_settings(&old_test, &new_test);
         let first = changes.first().map_or("its faults or load", |change| &change.key);
         return repro.notes.push(format!("{file} has changed the test, in {first}, {kept}"));
     }
-    let (old, new, mut keys) = (&old.config["programs"], &new.config["programs"], Vec::new());
-    if old != new {
-        merge(old, new, &mut repro.repro.plan.config["programs"], "", &mut keys);
-        repro.repro.origin = edited;
-        repro.notes.push(format!("using what has changed in {file}: {}", keys.join(", ")));
+    let [Some(old), Some(new), Some(mut config)] = [&old, &new, &repro.plan].map(Config::of_plan)
+    else {
+        return;
+    };
+    if old.programs == new.programs {
+        return;
     }
+    let (mut programs, mut keys) = (json!(config.programs), Vec::new());
+    merge(&json!(old.programs), &json!(new.programs), &mut programs, "", &mut keys);
+    let Ok(programs) = Deserialize::deserialize(&programs) else {
+        return repro.notes.push(format!("the changes in {file} do not fit, {kept}"));
+    };
+    config.programs = programs;
+    config.store_in(&mut repro.repro.plan);
+    repro.repro.origin = edited;
+    repro.notes.push(format!("using what has changed in {file}: {}", keys.join(", ")));
 }
 
-/// Returns `plan` without the settings that describe the system under test. Keeps each program's
-/// `limits` and `fail_on`, which are part of the test because they select delays and checks.
+/// Returns `plan` without the settings that describe the system under test.
 fn test_of(plan: &Plan) -> Plan {
     let mut plan = plan.clone();
-    plan.config["checksums"] = Value::Null;
-    plan.config["host"] = Value::Null;
-    let programs = plan.config["programs"].as_object_mut().into_iter();
-    for program in programs.flat_map(|all| all.values_mut()).filter_map(Value::as_object_mut) {
-        program.retain(|key, _| key == "limits" || key == "fail_on");
+    ProgramPlan(&mut plan).remove(&[PlanKey::Checksums, PlanKey::Host, PlanKey::SparesLoad]);
+    if let Some(config) = Config::of_plan(&plan) {
+        config.test_part().store_in(&mut plan);
     }
+    plan
+}
+
+/// Returns `old`, except that a program with a new restart policy need not be a possible job any
+/// more. A Compose file derives that part of `ready` from the policy, and losing it hides nothing.
+fn without_former_jobs(old: &Plan, new: &Plan) -> Plan {
+    let mut plan = old.clone();
+    let [Some(mut config), Some(edited)] = [old, new].map(Config::of_plan) else { return plan };
+    for (kind, program) in &mut config.programs {
+        if let Some(edited) = edited.programs.get(kind).filter(|it| it.restart != program.restart)
+            && edited.ready.as_ref().is_some_and(|it| !it.completes)
+            && let Some(ready) = &mut program.ready
+            && ready.settles.is_some()
+        {
+            ready.completes = false;
+            ready.settles.take_if(|_| ready.command.is_some());
+        }
+    }
+    config.store_in(&mut plan);
     plan
 }
 

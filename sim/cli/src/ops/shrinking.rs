@@ -7,10 +7,9 @@ use crate::ops::repro_file;
 use crate::output::formatting::format_count;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
+use squall_explore::RunHandles;
 use squall_explore::repro::Origin;
-use squall_explore::shrink::{
-    Run, ShrinkError, ShrinkLimits, ShrinkOutcome, shrink_with_obstacles,
-};
+use squall_explore::shrink::{Run, ShrinkError, ShrinkLimits, ShrinkOutcome, shrink_with_handles};
 use std::time::Duration;
 
 /// Shrinks a run before it is explained or reported, using half of the remaining time. Returns
@@ -42,9 +41,10 @@ pub(crate) fn shrink_with_progress(
     console: &mut Console<'_>,
     limits: SearchLimits,
 ) -> Result<ShrinkOutcome, ShrinkError> {
-    let (stop, many) = (limits.stop_condition(console), limits.parallel_runner(subject, console));
+    let (stop, handles) = (limits.stop_condition(console), RunHandles::with_new_cache());
+    let many = limits.parallel_runner(subject, console, &handles);
     let shrink_limits = ShrinkLimits { stop: &stop, many: many.as_deref(), ..shrink_limits };
-    let mut executor = limits.executor(subject, console);
+    let mut executor = limits.executor(subject, console).with_handles(&handles);
     let mut run = executor.runner();
     let (clock, mut last_update) = (console.clock, Duration::ZERO);
     let mut progress = |stage: &str, runs: u64, best: &Plan| {
@@ -61,10 +61,13 @@ pub(crate) fn shrink_with_progress(
             ));
         }
     };
+    let bypass = handles.bypass_cache();
     let unpinned =
         if stop() { None } else { recover_unpinned_plan(subject, plan, origin, &mut run) };
+    drop(bypass);
     let plan = unpinned.as_ref().unwrap_or(plan);
-    let shrunk = shrink_with_obstacles(subject, plan, shrink_limits, &mut run, &mut progress);
+    let shrunk =
+        shrink_with_handles(subject, plan, shrink_limits, &handles, &mut run, &mut progress);
     console.show_progress("");
     shrunk
 }

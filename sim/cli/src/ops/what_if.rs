@@ -25,12 +25,11 @@ use squall_explore::explain::{
     Explanation, FailureRateSample, Ingredient, IngredientKind, Options, RemovalResult, Scope,
     explain_with,
 };
-use squall_explore::prefix_cache::PrefixCache;
 use squall_explore::repro::Origin;
 use squall_explore::short_names::ShortNames;
 use squall_explore::shrink::ShrinkError;
 use squall_explore::what_if::{self, ModifiedPlan};
-use squall_explore::{Executor, FinishedRun, job};
+use squall_explore::{Executor, FinishedRun, RunHandles};
 use squall_replay::{
     FailureRate, FailureRateJump, Findings, Necessity, Recording, RemovalTrial, Runner, SavedPlan,
     StoryStep, WhatIfChange, WhatIfRun,
@@ -50,6 +49,7 @@ const MAX_EXPLAIN_EVENTS: u64 = 300_000;
 pub(crate) struct ReplayRunner<'a> {
     pub(crate) subject: &'a dyn Subject,
     pub(crate) origin: Origin,
+    pub(crate) handles: RunHandles,
     pub(crate) planner: Option<&'a Planner<'a>>,
     pub(crate) program: String,
     /// Flags to append to printed commands.
@@ -61,6 +61,7 @@ pub(crate) struct ReplayRunner<'a> {
 impl<'a> ReplayRunner<'a> {
     fn executor(&self) -> Executor<'a> {
         Executor::new(self.subject, self.clock, create_hang_watchdog(self.handler_timeout))
+            .with_handles(&self.handles)
     }
 
     fn run_plan(
@@ -76,8 +77,9 @@ impl<'a> ReplayRunner<'a> {
         let ModifiedPlan { plan, what: description } = changed;
         self.subject.check("what if", &plan).map_err(|error| error.to_string())?;
         let added = plan.faults.last().map(|fault| fault.name.clone());
-        let mut recording = record_run(self.subject, plan, self.handler_timeout, self.clock)
-            .map_err(CliError::into_message)?;
+        let mut recording =
+            record_run(self.subject, plan, self.handler_timeout, &self.handles, self.clock)
+                .map_err(CliError::into_message)?;
         recording.shorten_names();
         let injections = &recording.outcome.strikes;
         let skipped = injections.iter().find(|injection| Some(&injection.fault) == added.as_ref());
@@ -95,11 +97,12 @@ impl<'a> ReplayRunner<'a> {
         let signature = recording.violation().map(|violation| violation.signature());
         let attempts = (MAX_RESEED_EVENTS / outcome.events.max(1)).clamp(1, MAX_RESEEDS);
         let (mut failing, mut chosen) = (0, None);
+        let job = self.handles.job.clone().unwrap_or_default();
         for attempt in 0..attempts {
-            if job::is_cancelled() {
+            if job.is_cancelled() {
                 return Err("stopped".to_string());
             }
-            job::report_progress(format!("{attempt} of {attempts}"));
+            job.report_progress(format!("{attempt} of {attempts}"));
             let changed =
                 what_if::reseed_after_event(self.subject, original, self.planner, event, attempt)?;
             let run = self.run_plan(&changed.plan, None)?;
@@ -129,11 +132,11 @@ impl Runner for ReplayRunner<'_> {
         let plan = &recording.header.plan;
         let event =
             recording.event_with_text(&recording.event(at).ok_or("there is no such event")?);
+        let deliver =
+            |delay| what_if::override_message(self.subject, plan, &event, delay, &self.handles);
         let changed = match change {
-            WhatIfChange::Drop => what_if::drop_or_delay_message(self.subject, plan, &event, None)?,
-            WhatIfChange::Delay(later) => {
-                what_if::drop_or_delay_message(self.subject, plan, &event, Some(*later))?
-            }
+            WhatIfChange::Drop => deliver(None)?,
+            WhatIfChange::Delay(later) => deliver(Some(*later))?,
             WhatIfChange::Crash(node) => {
                 what_if::crash_after_event(plan, &event, recording.name(*node), Some(DOWNTIME))
             }
@@ -152,9 +155,10 @@ impl Runner for ReplayRunner<'_> {
         let (subject, mut executor) = (self.subject, self.executor());
         let mut run = executor.runner();
         let mut options = Options::from(Scope::Story);
-        options.stop = &job::is_cancelled;
-        let mut progress =
-            |_: &str, done, total| job::report_progress(format!("{done} of {total}"));
+        let job = self.handles.job.clone().unwrap_or_default();
+        let stop = || job.is_cancelled();
+        (options.stop, options.handles) = (&stop, Some(&self.handles));
+        let mut progress = |_: &str, done, total| job.report_progress(format!("{done} of {total}"));
         let explanation =
             explain_with(subject, plan, self.planner, options, &mut run, &mut progress);
         explanation.map(|explanation| explanation_to_findings(subject, plan, &explanation)).map_err(
@@ -200,7 +204,7 @@ impl Runner for ReplayRunner<'_> {
     fn save(&mut self, recording: &Recording, at: EventId) -> Result<SavedPlan, String> {
         let path = unused_file_name(at);
         let plan = recording.header.plan.clone();
-        let _scope = PrefixCache::bypass();
+        let _bypass = self.handles.bypass_cache();
         let repro = self.executor().record_repro(plan, self.origin.clone());
         let repro = repro.map_err(|error| error.to_string())?;
         // The plan may be an edited copy of a shrunk plan, so do not record whether it is shrunk.

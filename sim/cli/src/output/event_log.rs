@@ -5,10 +5,12 @@ use crate::host::node_names::shorten;
 use crate::output::program_logs::OUTPUT_TARGET;
 use serde_json::{Value, json};
 use squall_engine::event::Event;
-use squall_engine::ids::EventId;
+use squall_engine::ids::{EventId, Time};
 use squall_engine::trace::{LogRecord, Reader, RunState};
-use squall_explore::story::{RequestRecord, describe_program_event, format_event_location};
+use squall_engine::units::Span;
+use squall_explore::story::{RequestRecord, describe_event, format_event_location};
 use squall_explore::text::truncate_middle;
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 /// A trace reader that prints every event.
@@ -21,13 +23,31 @@ pub(crate) struct EventLog<'a> {
     pub(crate) only_logs: bool,
     /// Whether to flush every line, so that none is lost if the run hangs.
     pub(crate) flush: bool,
-    /// Whether the nodes are real programs.
-    pub(crate) has_programs: bool,
     /// The first write error. Nothing more is written once it is set.
     pub(crate) error: Option<io::Error>,
+    /// How many lines of each node were printed during the boot, and are still to come as records.
+    pub(crate) boot_lines: BTreeMap<String, usize>,
 }
 
 impl Reader for EventLog<'_> {
+    fn boot_step(&mut self, elapsed: Span, node: &str, lines: &[String]) {
+        // JSON and filters need the records of the node's first event.
+        if lines.is_empty() || self.json || squall_explore::log_filter::active().is_some() {
+            return;
+        }
+        *self.boot_lines.entry(node.to_string()).or_default() += lines.len();
+        let written = lines.iter().try_for_each(|text| {
+            let line = format!(
+                "{:>8} {:>12}  {:<12}  {text}",
+                "boot",
+                Time::ZERO + elapsed,
+                shorten(node)
+            );
+            writeln!(self.out, "{}", sanitize(&line, OutputStyle::default()))
+        });
+        self.error = self.error.take().or(written.and_then(|()| self.out.flush()).err());
+    }
+
     fn event(&mut self, event: &Event, state: &dyn RunState) {
         if self.error.is_some() {
             return;
@@ -57,7 +77,7 @@ impl EventLog<'_> {
             format_event_location(event, state)
         );
         let used_width = prefix.chars().count() + cause.chars().count();
-        let text = if self.has_programs { describe_program_event(event) } else { event.describe() };
+        let text = describe_event(event, state.class(event.id));
         let text = truncate_middle(&text, self.paint.max_width().saturating_sub(used_width));
         let cause = if cause.is_empty() { cause } else { self.paint.dim(&cause) };
         let line = format!("{prefix}{text}{cause}");
@@ -67,6 +87,12 @@ impl EventLog<'_> {
 
     fn write_logs(&mut self, event: &Event, state: &dyn RunState) -> io::Result<()> {
         for record in printed_logs(event, state) {
+            if record.target == OUTPUT_TARGET
+                && let Some(count @ 1..) = self.boot_lines.get_mut(&state.name(record.node))
+            {
+                *count -= 1;
+                continue;
+            }
             let line = if self.json {
                 let mut object = record_to_json(&record, state);
                 object["version"] = json!(1);

@@ -10,5 +10,4 @@ pub(crate) mod program_logs;
 pub(crate) mod shrink_summary;
 pub(crate) mod space_time;
 pub(crate) mod tally;
-pub(crate) mod toml;
 pub(crate) mod verdict;

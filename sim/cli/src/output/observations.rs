@@ -3,11 +3,14 @@
 use crate::host::console::OutputStyle;
 use crate::output::formatting::{format_duration, format_number, to_single_line, truncate_middle};
 use crate::output::verdict::{
-    LABEL_WIDTH, align_columns, format_row, prefix_with_label, remove_empty_columns,
+    LABEL_WIDTH, align_columns, format_paragraph, format_row, prefix_with_label,
+    remove_empty_columns,
 };
 use serde_json::{Value, json};
 use squall_engine::ids::Time;
-use squall_engine::sim::{EndedProcess, Outage, RepeatedLine, RouteAvailability, RouteStats};
+use squall_engine::sim::{
+    EndedProcess, Outage, RepeatedLine, RouteAvailability, RouteStats, StuckLink,
+};
 use squall_engine::sorted::sort_small_by_key;
 use squall_engine::units::Span;
 use squall_explore::text::truncate_end;
@@ -48,12 +51,44 @@ pub(crate) fn format_observations(
         let text = format!("{}: {}", it.node, truncate_middle(&it.line, MAX_TEXT_WIDTH));
         Item { is_routine: false, count: it.count, text }
     });
-    let mut lines = format_requests(totals, has_clients, paint);
+    let mut lines = format_tested(totals, paint);
+    lines.extend(format_requests(totals, has_clients, paint));
     lines.extend(format_availability(&totals.rows.requests, paint));
+    lines.extend(format_stuck_links(totals, paint));
     lines.extend(format_most_frequent("ended", ended.collect(), paint));
     lines.extend(format_most_frequent("repeated", repeated.collect(), paint));
     lines.extend(format_unresolved_names(totals, paint));
     lines.extend(format_failures(totals, paint));
+    lines
+}
+
+/// Formats the routes on which the load succeeded, and the services that no traffic reached.
+fn format_tested(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> {
+    const MAX_NAMES: usize = 10;
+    let mut names = Vec::new();
+    for route in totals.rows.requests.iter().filter(|it| it.is_load && it.succeeded > 0) {
+        let name = route.availability.as_ref().map_or(&route.route, |it| &it.name);
+        let name = truncate_middle(&to_single_line(name), MAX_TEXT_WIDTH);
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    if names.len() > MAX_NAMES {
+        let more = names.drain(MAX_NAMES..).count();
+        names.push(format!("{more} more in --json"));
+    }
+    let services = totals.rows.reached_services.iter();
+    let unreached: Vec<String> = services.filter(|it| !it.1).map(|it| it.0.clone()).collect();
+    [format_row("succeeded", &names, paint), format_row("unreached", &unreached, paint)].concat()
+}
+
+fn format_stuck_links(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> {
+    let mut lines = Vec::new();
+    for StuckLink { runs, seed, sentence, .. } in &totals.rows.stuck_links {
+        let others = if *runs > 1 { format!(" and {} more", runs - 1) } else { String::new() };
+        let text = format!("{} (seed {seed}{others})", to_single_line(sentence));
+        lines.extend(format_paragraph("stuck", &text, paint));
+    }
     lines
 }
 
@@ -116,21 +151,31 @@ fn format_requests(
         (it.failed == 0 && it.open == 0, it.rejected == 0, !it.is_load, Reverse(it.sent))
     });
     let shown = &routes[..routes.len().min(MAX_ROUTES)];
-    let table = if shown.is_empty() { Vec::new() } else { format_table(shown, row_width(paint)) };
+    let mut table =
+        if shown.is_empty() { Vec::new() } else { format_table(shown, row_width(paint)) };
+    // The row `available` has the errors of the external client's routes.
+    for it in shown.iter().filter(|it| it.availability.is_none() && !it.errors.is_empty()) {
+        let route = truncate_middle(&it.route, MAX_CELL_WIDTH);
+        table.push(format!("{} to {}, {route}: {}", it.client, it.server, it.format_errors()));
+    }
     let table = format_lines("", table, routes.len() - shown.len(), paint);
     [format_row("requests", &items, paint), table].concat()
 }
 
 /// Formats the routes of the external client, the least available first.
 fn format_availability(routes: &[RouteStats], paint: OutputStyle) -> Vec<String> {
-    let mut routes: Vec<&RouteAvailability> =
-        routes.iter().filter_map(|route| route.availability.as_ref()).collect();
-    sort_small_by_key(&mut routes, |it| it.per_mille());
+    let mut routes: Vec<(&RouteStats, &RouteAvailability)> =
+        routes.iter().filter_map(|route| Some((route, route.availability.as_ref()?))).collect();
+    sort_small_by_key(&mut routes, |(stats, it)| (stats.succeeded == 0, it.per_mille()));
     let mut lines = Vec::new();
-    for route in routes.iter().take(MAX_ROUTES) {
-        let share = route.per_mille();
-        lines.push(format!("{:>3}.{}%  {}", share / 10, share % 10, route.name));
-        if let Some(Outage { length, seed, fault, .. }) = &route.longest_outage {
+    for (stats, route) in routes.iter().take(MAX_ROUTES) {
+        lines.push(format!("{:>6}  {}", stats.format_availability(), route.name));
+        if !stats.errors.is_empty() {
+            lines.push(format!("        {}", stats.format_errors()));
+        }
+        if let Some(Outage { length, seed, fault, .. }) = &route.longest_outage
+            && stats.succeeded > 0
+        {
             let after = fault.as_ref().map(|fault| format!(" after {fault}")).unwrap_or_default();
             let length = format_duration(length.as_nanos());
             lines.push(format!("        longest outage {length}{after} (seed {seed})"));
@@ -228,6 +273,22 @@ pub(crate) fn with_observations(mut object: Value, totals: &ObservationTotals) -
     if !totals.rows.unresolved_names.is_empty() {
         object["unresolved_names"] = json!(totals.rows.unresolved_names);
     }
+    if !totals.rows.reached_services.is_empty() {
+        let unreached = totals.rows.reached_services.iter().filter(|it| !it.1);
+        object["unreached_services"] = unreached.map(|it| it.0.as_str()).collect();
+    }
+    if !totals.rows.stuck_links.is_empty() {
+        let link = |StuckLink { client, server, runs, seed, sentence }: &StuckLink| {
+            json!({
+                "client": client,
+                "server": server,
+                "runs": runs,
+                "seed": seed.to_string(),
+                "sentence": sentence,
+            })
+        };
+        object["stuck_links"] = totals.rows.stuck_links.iter().map(link).collect();
+    }
     if !totals.rows.failures.is_empty() {
         object["observed_failures"] = json!(totals.rows.failures);
     }
@@ -253,6 +314,7 @@ fn route_to_json(route: &RouteStats) -> Value {
         "latency_max_ns": route.latency_max.map(Span::as_nanos),
         "last_success_ns": route.last_success.map(Time::as_nanos),
         "last_error": route.last_error,
+        "errors": Value::from_iter(route.errors.iter()),
     });
     if let Some(availability) = &route.availability {
         object["observed_ns"] = availability.observed.as_nanos().into();

@@ -87,7 +87,7 @@ impl<'a> ProgramLogs<'a> {
         }
         let Some((boot, is_stale)) = self.starting.get(&node).copied() else { return };
         let Some(view) = state.view(node) else { return };
-        if view.fields().any(|field| field == ("ready", "no")) {
+        if view.is_starting() {
             return;
         }
         self.starting.remove(&node);

@@ -5,6 +5,7 @@
 //! never decrease.
 
 use crate::api::side_channel::SideChannel;
+use crate::base::class::Topic;
 use crate::base::ids::NodeId;
 use crate::base::units::Span;
 use crate::env::disk::{SyncOutcome, Ticket};
@@ -127,7 +128,32 @@ impl PlainEffect {
     }
 }
 
+/// Precedes the text of a [`PlainEffect::Note`] that previews a program's output, because that enum
+/// cannot gain a variant. The kernel replaces the tag with a class.
+pub(crate) const OUTPUT_TAG: char = '\0';
+
 impl PlainEffect {
+    /// Returns the topic of the event that performs this effect, if it is deferred.
+    pub(crate) fn topic(&self) -> Topic {
+        match self {
+            PlainEffect::Note(text) if text.is_empty() => Topic::Other,
+            PlainEffect::Change
+            | PlainEffect::Synced(SyncOutcome::Durable)
+            | PlainEffect::FileSynced(_, SyncOutcome::Durable)
+            | PlainEffect::SyncBegun { .. }
+            | PlainEffect::Count { .. }
+            | PlainEffect::Sample { .. }
+            | PlainEffect::Unhandled(_)
+            | PlainEffect::Done => Topic::Other,
+            PlainEffect::Synced(_)
+            | PlainEffect::FileSynced(..)
+            | PlainEffect::Broken(_)
+            | PlainEffect::Mark(_)
+            | PlainEffect::Note(_)
+            | PlainEffect::Halt(_) => Topic::NotableEffect,
+        }
+    }
+
     /// Returns a short description for the trace, or `None` if the effect needs none.
     pub(crate) fn describe(&self) -> Option<String> {
         let synced = |outcome: &SyncOutcome| match outcome {

@@ -4,6 +4,7 @@
 //! always has a smaller id.
 
 use crate::api::node::Session;
+use crate::base::class::EventClass;
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::env::network::Loss;
 use serde::{Deserialize, Serialize};
@@ -110,17 +111,25 @@ pub enum EventKind {
     Operate,
 }
 
-/// The prefix of the note that a send event gets if the plan delays its message. Delayed messages
-/// in a trace are recognised by this prefix, because [`Event`] cannot gain a field.
-pub(crate) const DELAY_NOTE: &str = "network delays ";
-
 impl Event {
-    /// Returns true if the event sends a message which the plan delays. Needs event text.
+    /// Returns the number of parts in the event's text: its input, if any, and its notes.
     #[must_use]
     #[doc(hidden)]
-    pub fn sends_delayed_message(&self) -> bool {
-        let mut parts = self.text.as_deref().unwrap_or_default().split(" · ");
-        parts.any(|part| part.starts_with(DELAY_NOTE))
+    pub fn part_count(&self) -> usize {
+        self.text.as_deref().filter(|text| !text.is_empty()).map_or(0, |it| it.split(" · ").count())
+    }
+
+    /// Returns the parts of [`Event::describe`] that preview a program's output.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn output_notes(&self, class: EventClass) -> Vec<String> {
+        let is_output = (0..self.part_count()).rev().map(|part| class.is_output(part));
+        if !is_output.clone().any(|it| it) {
+            return Vec::new();
+        }
+        // Count from the end, because the description may begin with an additional part.
+        let text = self.describe();
+        text.rsplit(" · ").zip(is_output).filter(|it| it.1).map(|it| it.0.to_string()).collect()
     }
 
     /// Returns a one-line description of the event.

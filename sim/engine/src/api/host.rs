@@ -7,8 +7,9 @@ use crate::api::machine::{MachineClock, MachineInput, MachineOutput};
 use crate::api::monitor::{HistoryOf, Properties};
 use crate::api::node::{Context, Node, Session};
 pub use crate::api::node_env::NodeEnv;
+use crate::api::processes::TryContext;
 use crate::api::protocol::{Boot, Protocol};
-use crate::base::ids::NodeId;
+use crate::base::ids::{NodeId, Time};
 use crate::base::teardown::Teardown;
 use crate::base::units::Span;
 use crate::env::disk::{DiskError, Ticket};
@@ -139,6 +140,23 @@ pub trait Host<P: Protocol> {
     #[doc(hidden)]
     fn extra_final_reads(&self, _: &HistoryOf<P>) -> Vec<<P::Model as Model>::Operation> {
         Vec::new()
+    }
+
+    /// Returns true if the host judges the recovery of operations through [`Host::next_try`].
+    #[doc(hidden)]
+    fn judges_recovery(&self) -> bool {
+        false
+    }
+
+    /// Returns the next operation that tests recovery, and when to invoke it. The previous one has
+    /// ended, and is the last in the history.
+    #[doc(hidden)]
+    fn next_try(
+        &self,
+        _: &HistoryOf<P>,
+        _: TryContext,
+    ) -> Option<(Time, <P::Model as Model>::Operation)> {
+        None
     }
 
     /// Adjusts a final read or a recovery probe, given its client and its index in the history.

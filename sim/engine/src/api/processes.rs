@@ -1,8 +1,10 @@
 //! Hooks for protocols whose nodes are real programs. The hooks wake a node, report whether it is
 //! still starting, and probe whether the cluster serves clients again.
 
-use crate::api::host::TimerOf;
+use crate::api::host::{MessageOf, TimerOf};
 use crate::api::protocol::Protocol;
+use crate::base::class::{EventClass, Topic};
+use crate::base::ids::Time;
 use squall_check::Model;
 
 type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
@@ -13,11 +15,27 @@ type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
 #[doc(hidden)]
 pub const REFUSABLE_CLASS: &str = "operation";
 
+/// What a host needs to choose the next operation that tests recovery.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct TryContext {
+    pub now: Time,
+    /// When `checks.recovers_within` ends.
+    pub deadline: Time,
+    /// The history index of the first operation that was invoked after the faults ended.
+    pub first_after_faults: usize,
+    /// The client that invokes the operation, numbered from 1.
+    pub client: u32,
+}
+
 /// The hooks that implement `checks.wait_for_ready` and `checks.recovers_within`.
 pub struct Processes<P: Protocol> {
     pub(crate) is_starting: fn(&P::Node) -> bool,
     pub(crate) wake_timer: fn() -> TimerOf<P>,
     pub(crate) probes: Option<RecoveryProbes<P>>,
+    pub(crate) message_class: fn(&MessageOf<P>) -> EventClass,
+    pub(crate) timer_topic: fn(&TimerOf<P>) -> Topic,
 }
 
 /// The hooks that implement `checks.recovers_within`.
@@ -36,7 +54,24 @@ impl<P: Protocol> Processes<P> {
         is_starting: fn(&P::Node) -> bool,
         wake_timer: fn() -> TimerOf<P>,
     ) -> Processes<P> {
-        Processes { is_starting, wake_timer, probes: None }
+        Processes {
+            is_starting,
+            wake_timer,
+            probes: None,
+            message_class: |_| EventClass::default(),
+            timer_topic: |_| Topic::Wake,
+        }
+    }
+
+    /// Sets the functions that classify the events of messages and timers for observers.
+    #[must_use]
+    pub const fn with_classes(
+        mut self,
+        message_class: fn(&MessageOf<P>) -> EventClass,
+        timer_topic: fn(&TimerOf<P>) -> Topic,
+    ) -> Processes<P> {
+        (self.message_class, self.timer_topic) = (message_class, timer_topic);
+        self
     }
 
     /// Adds support for `checks.recovers_within`.

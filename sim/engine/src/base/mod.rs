@@ -1,5 +1,7 @@
 //! The lowest layer: identifiers, units, hashing, random streams and small containers.
 
+#[doc(hidden)]
+pub mod class;
 pub mod digest;
 pub mod handler_tracker;
 pub mod ids;

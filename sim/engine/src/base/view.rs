@@ -1,6 +1,7 @@
 //! Views: the state that a node exposes to observers, as a role and named fields. A view is only
 //! built on demand.
 
+use crate::base::class::FieldClass;
 use crate::base::misuse::blame_protocol;
 use crate::base::readable;
 use serde::{Deserialize, Serialize};
@@ -12,9 +13,9 @@ use std::fmt;
 #[serde(from = "SerializedView", into = "SerializedView")]
 pub struct View {
     role: Cow<'static, str>,
-    /// Each field's name and the end offset of its value in `text`. A value starts where the
-    /// previous value ends.
-    fields: Vec<(Cow<'static, str>, u32)>,
+    /// Each field's name, the end offset of its value in `text`, and its class. A value starts
+    /// where the previous value ends.
+    fields: Vec<(Cow<'static, str>, u32, FieldClass)>,
     text: String,
     /// Whether fields are ignored instead of formatted.
     is_role_only: bool,
@@ -25,6 +26,9 @@ pub struct View {
 struct SerializedView {
     role: Cow<'static, str>,
     fields: Vec<(Cow<'static, str>, String)>,
+    /// The class of each field, unless all have the default.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    classes: Vec<FieldClass>,
 }
 
 /// Initial capacities that fit most views. Preallocating matters because a view is built for every
@@ -33,6 +37,7 @@ const FIELD_CAPACITY: usize = 12;
 const TEXT_CAPACITY: usize = 96;
 
 const REACHED_FIELD: &str = "reached";
+const NOT_READY: &str = "no";
 
 impl View {
     /// Rebuilds a view from a recorded role and fields.
@@ -58,6 +63,26 @@ impl View {
         if !self.is_role_only {
             self.push_field(Cow::Borrowed(name), value);
         }
+    }
+
+    /// Adds a field of a real program.
+    #[doc(hidden)]
+    pub fn classified_field(
+        &mut self,
+        name: &'static str,
+        class: FieldClass,
+        value: &dyn fmt::Display,
+    ) {
+        self.field(name, value);
+        if let Some((_, _, added)) = self.fields.last_mut() {
+            *added = class;
+        }
+    }
+
+    /// Sets the class of each field of a rebuilt view, given the field's name.
+    #[doc(hidden)]
+    pub fn classify(&mut self, class_of: &dyn Fn(&str) -> FieldClass) {
+        self.fields.iter_mut().for_each(|(name, _, class)| *class = class_of(name));
     }
 
     /// Adds a field that has only [`Debug`](fmt::Debug), such as a `Vec`, an `Option` or a tuple.
@@ -91,7 +116,7 @@ impl View {
         let result = readable::write_field(&mut self.text, &value);
         blame_protocol(|| result.expect("writing to a string succeeds"));
         let end = u32::try_from(self.text.len()).expect("a view's text is shorter than 4 GiB");
-        self.fields.push((name, end));
+        self.fields.push((name, end, FieldClass::State));
     }
 
     /// Returns the role, or an empty string if no role was set.
@@ -110,7 +135,34 @@ impl View {
     /// Records that a real program satisfied the assertion `id` in its latest event.
     #[doc(hidden)]
     pub fn reached(&mut self, id: &str) {
-        self.field(REACHED_FIELD, id);
+        self.classified_field(REACHED_FIELD, FieldClass::Reached, &id);
+    }
+
+    /// Records whether a real program is ready.
+    #[doc(hidden)]
+    pub fn readiness(&mut self, is_ready: bool) {
+        let value = if is_ready { "yes" } else { NOT_READY };
+        self.classified_field("ready", FieldClass::Readiness, &value);
+    }
+
+    /// Returns true for the view of a real program that is not ready.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_starting(&self) -> bool {
+        self.has_value(FieldClass::Readiness, NOT_READY)
+    }
+
+    /// Returns true if a field of this class has this value.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_value(&self, class: FieldClass, value: &str) -> bool {
+        self.fields().zip(self.classes()).any(|((_, text), own)| own == class && text == value)
+    }
+
+    /// Returns the class of each of [`View::fields`].
+    #[doc(hidden)]
+    pub fn classes(&self) -> impl Iterator<Item = FieldClass> {
+        self.fields.iter().map(|(_, _, class)| *class)
     }
 
     pub(crate) fn has_reached(&self, id: &str) -> bool {
@@ -120,7 +172,7 @@ impl View {
     /// Returns the fields in the order in which they were added.
     pub fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
         let mut start = 0;
-        self.fields.iter().map(move |(name, end)| {
+        self.fields.iter().map(move |(name, end, _)| {
             let value = &self.text[start..*end as usize];
             start = *end as usize;
             (name.as_ref(), value)
@@ -140,6 +192,9 @@ impl From<SerializedView> for View {
     fn from(serialized: SerializedView) -> View {
         let mut view = View { role: serialized.role, ..View::default() };
         serialized.fields.into_iter().for_each(|(name, value)| view.push_field(name, value));
+        for ((_, _, class), stored) in view.fields.iter_mut().zip(serialized.classes) {
+            *class = stored;
+        }
         view
     }
 }
@@ -147,7 +202,9 @@ impl From<SerializedView> for View {
 impl From<View> for SerializedView {
     fn from(view: View) -> SerializedView {
         let values: Vec<String> = view.fields().map(|(_, value)| value.to_string()).collect();
-        let names = view.fields.into_iter().map(|(name, _)| name);
-        SerializedView { role: view.role, fields: names.zip(values).collect() }
+        let has_classes = view.classes().any(|class| class != FieldClass::State);
+        let classes = if has_classes { view.classes().collect() } else { Vec::new() };
+        let names = view.fields.into_iter().map(|(name, ..)| name);
+        SerializedView { role: view.role, fields: names.zip(values).collect(), classes }
     }
 }

@@ -128,8 +128,8 @@ warning_codes! {
     NoSuccessfulRequests = "no-successful-requests", Vacuous;
     /// No driver ever finished, so the drivers checked nothing.
     NoFinishedDrivers = "no-finished-drivers", Vacuous;
-    /// A route or an ordinary test fails even without faults. squall therefore cannot tell whether
-    /// it recovers from them.
+    /// An ordinary test fails even without faults. squall therefore cannot tell whether it recovers
+    /// from them.
     FailsWithoutFaults = "fails-without-faults", Vacuous;
     /// A published port never responded, or only with a 4xx. `--request` names a better request.
     UnservedRoute = "unserved-route", Warning;
@@ -226,6 +226,16 @@ warning_codes! {
     /// A false `assume` discarded a run, which then has no verdict. This is downgraded to a warning
     /// if at most half of the runs were discarded.
     DiscardedRuns = "discarded-runs", Vacuous;
+    /// A request stopped succeeding, also without faults. A quota or a rate limit may have run out.
+    /// `fails-without-faults` in `checks.allow` or `checks.deny` covers this code too.
+    StopsSucceeding = "stops-succeeding", Warning;
+    /// After the faults, a service no longer uses another as it does without faults. A worker may
+    /// have died or hung, but a failover or a lazy reconnect looks the same. If `checks.deny` names
+    /// this code, a link that is still stuck after `checks.recovers_within` violates `serves`.
+    StuckLinks = "stuck-links", Warning;
+    /// No traffic reached a service after the boot, or squall only opened connections. Add
+    /// `--request` or a driver.
+    UnreachedServices = "unreached-services", Warning;
 }
 
 impl Waiver {
@@ -242,6 +252,7 @@ impl Waiver {
         let weaker = match self {
             Waiver::NoFaults => Waiver::UnusedFaults,
             Waiver::UnexpectedExit => Waiver::AmbiguousExit,
+            Waiver::FailsWithoutFaults => Waiver::StopsSucceeding,
             _ => self,
         };
         name == self.name() || name == weaker.name()

@@ -22,6 +22,7 @@ use crate::api::fault_points::FaultPoints;
 use crate::api::monitor::PropertyFailure;
 use crate::api::node_env::Membership;
 use crate::api::protocol::ProtocolConstants;
+use crate::base::class::EventClass;
 use crate::base::digest::{Digest, FixedHasher};
 use crate::base::handler_tracker::{Callback, HandlerTracker};
 use crate::base::ids::{EventId, NodeId, Time};
@@ -75,6 +76,8 @@ pub(super) struct Core {
     pub(super) text_enabled: bool,
     /// For the events of the current step whose text has readable values, the text without them.
     pub(super) plain_texts: Vec<(EventId, Box<str>)>,
+    /// The classes of the current step's events. A missing one is the default.
+    pub(super) classes: VecMap<EventId, EventClass>,
     /// The node or client whose protocol code is currently running, if any.
     pub(super) running: Option<NodeId>,
     pub(super) tracker: Option<Rc<dyn HandlerTracker>>,
@@ -129,6 +132,7 @@ impl Core {
             events_enabled: true,
             text_enabled: false,
             plain_texts: Vec::new(),
+            classes: VecMap::new(),
             running: None,
             tracker: None,
             overflow: None,

@@ -75,7 +75,7 @@ impl Core {
                     format!("{reporter} reported that the property does not hold{details}");
                 self.record_violation(name, PropertyFailure::new("claim", message), event);
             }
-            PlainEffect::Note(ref text) => self.annotate(event, text),
+            PlainEffect::Note(ref text) => self.add_note(event, text),
             PlainEffect::Unhandled(ref timer) => self.warn_unhandled_timer(id, timer, event),
             PlainEffect::Halt(_) | PlainEffect::Mark(_) | PlainEffect::Done => {}
         }
@@ -195,6 +195,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let describe = || describe_effect::<P>(&effect, self.core.names());
         let text = self.core.format_if_enabled(describe).flatten();
         let event = self.core.emit(Some(NodeId::node(node as u32)), kind, cause, (), text);
+        if self.core.text_enabled {
+            self.classify_effect(event, &effect);
+        }
         self.perform_with_step_faults(node, effect, event);
         Some(event)
     }

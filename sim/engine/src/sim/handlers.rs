@@ -188,7 +188,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     ) {
         self.core.stats.lost += 1;
         let text = self.core.next_event_text(message);
-        self.core.emit(Some(participant), EventKind::Lost { from, to, loss }, cause, message, text);
+        let kind = EventKind::Lost { from, to, loss };
+        let event = self.core.emit(Some(participant), kind, cause, message, text);
+        self.classify_message(event, message);
     }
 
     #[inline(never)]
@@ -228,6 +230,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let text = self.core.next_event_text(message);
         let kind = EventKind::Deliver { from: *from, sent: *sent_at };
         let event = self.core.emit(Some(*to), kind, *sent_by, (from.raw(), message), text);
+        self.classify_message(event, message);
         // Do not annotate real programs' packets: most are acknowledgements, which excerpts omit.
         if self.core.text_enabled && P::PROCESSES.is_none() {
             self.core.annotate_slow_delivery(event, *sent_at);

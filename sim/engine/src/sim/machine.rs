@@ -10,6 +10,7 @@ use crate::api::event::EventKind;
 use crate::api::host::{Host, MessageOf};
 use crate::api::machine::{FaultNotice, FaultPhase, MachineClock, MachineInput};
 use crate::api::protocol::Protocol;
+use crate::base::class::Topic;
 use crate::base::ids::{EventId, NodeId};
 use crate::base::units::Span;
 
@@ -52,6 +53,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let id = state.env.id;
         let text = self.core.text_enabled.then(|| "Wake".into());
         let event = self.core.emit(Some(id), EventKind::Timer, EventId::BEGINNING, (), text);
+        self.core.set_topic(event, Topic::Wake);
         self.run_machine(id, MachineInput::Wake, event);
     }
 

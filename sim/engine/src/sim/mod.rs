@@ -9,6 +9,7 @@
 
 mod checks;
 mod choice_points;
+mod classes;
 mod clients;
 mod core;
 mod crash_points;
@@ -53,7 +54,7 @@ pub use stats::{
 };
 pub use stats::{
     EndedProcess, ErrorCounts, Observations, ObservedFailure, Outage, RepeatedLine,
-    RouteAvailability, RouteStats, UnresolvedName,
+    RouteAvailability, RouteStats, StuckLink, UnresolvedName,
 };
 
 #[doc(hidden)]

@@ -4,7 +4,6 @@
 //! Invariant: sending has no overhead if the plan has no overrides and recording is disabled.
 
 use super::core::Core;
-use crate::api::event::DELAY_NOTE;
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::readable;
 use crate::base::units::Span;
@@ -171,8 +170,9 @@ impl Core {
         if self.text_enabled
             && let Some(delay) = index.and_then(|it| self.plan.overrides[it].delay(&self.plan))
         {
-            let note = || format!("{DELAY_NOTE}{kind} to {to} for {delay}");
+            let note = || format!("network delays {kind} to {to} for {delay}");
             self.annotate(event, &readable::with_names(self.names(), note));
+            self.class_mut(event).sends_delayed_message = true;
         }
         overridden
     }

@@ -6,6 +6,7 @@ use crate::api::decider::Decider;
 use crate::api::event::EventKind;
 use crate::api::host::{Host, Input};
 use crate::api::protocol::Protocol;
+use crate::base::class::Topic;
 use crate::base::ids::{EventId, NodeId};
 use crate::base::units::Span;
 use crate::faults::storm::HandlerInput;
@@ -76,6 +77,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             let id = state.env.id;
             let text = self.core.text_enabled.then(|| "StopTimeout".into());
             let event = self.core.emit(Some(id), EventKind::Timer, EventId::BEGINNING, (), text);
+            if Self::HAS_MACHINES {
+                self.core.set_topic(event, Topic::Wake);
+            }
             self.halt_node(id, "killed, because it did not exit in time", event);
         }
     }

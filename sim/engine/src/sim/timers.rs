@@ -344,6 +344,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let text = self.core.next_event_text(&timer);
         let participant = Some(NodeId::node(node as u32));
         let event = self.core.emit(participant, EventKind::Timer, armed_by, &timer, text);
+        self.classify_timer(event, &timer);
         self.handle_input(node, Input::Timer(timer), event);
     }
 }

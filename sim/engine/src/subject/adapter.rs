@@ -13,6 +13,7 @@ use crate::api::inspection::{InspectionRequest, StoppedRun};
 use crate::api::logs::{LogFilter, LogRecord, connect_libraries};
 use crate::api::monitor::Properties;
 use crate::api::protocol::{Links, Measure, Protocol, ProtocolConstants};
+use crate::base::class::EventClass;
 use crate::base::digest::Digest;
 use crate::base::handler_tracker::HandlerTracker;
 use crate::base::ids::{EventId, NodeId};
@@ -408,6 +409,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> RunState for Sim<P, D, H> {
 
     fn plain_text(&self, event: EventId) -> Option<&str> {
         Sim::plain_text(self, event)
+    }
+
+    fn class(&self, event: EventId) -> EventClass {
+        self.event_class(event)
     }
 
     fn logs(&self, event: EventId) -> Vec<LogRecord> {

@@ -4,9 +4,11 @@
 mod adapter;
 mod capabilities;
 mod declared;
+#[doc(hidden)]
+pub mod handles;
 mod options;
 mod portability;
-mod search;
+mod program_plan;
 mod thread_delays;
 mod validate;
 
@@ -16,7 +18,7 @@ pub use capabilities::Capabilities;
 pub use declared::{DeclaredOperations, declared_name};
 pub use options::{Decisions, OutputPaths, Report, RunOptions, RunOutput};
 pub use portability::{Portability, RecordFn, ReproParts};
-pub use search::Stalls;
+pub use program_plan::{PlanKey, ProgramPlan, Stalls};
 pub use thread_delays::{DelayScript, ThreadDelay};
 
 #[doc(hidden)]
@@ -202,11 +204,22 @@ pub trait Subject: Send + Sync {
         Err(no_programs_error(plan))
     }
 
+    /// Like [`Subject::inspect`], with the tracker and the handles of `options`.
+    #[doc(hidden)]
+    fn inspect_with(
+        &self,
+        plan: &Plan,
+        request: &InspectionRequest,
+        options: RunOptions<'_>,
+    ) -> Result<Inspection, PlanError> {
+        self.inspect(plan, request, options.tracker)
+    }
+
     /// Edits `plan` so that each file change is a separate step, as it always is for Rust nodes.
     #[doc(hidden)]
     fn enable_change_steps(&self, plan: &mut Plan) {
         if self.capabilities().external_processes {
-            search::enable_change_steps(plan);
+            ProgramPlan(plan).enable_change_steps();
         }
     }
 
@@ -214,7 +227,7 @@ pub trait Subject: Send + Sync {
     /// overrides the scenario's value. Returns false if the nodes cannot or must not stall.
     #[doc(hidden)]
     fn enable_stalls(&self, plan: &mut Plan, kind: &str, stalls: Stalls) -> bool {
-        self.capabilities().external_processes && search::enable_stalls(plan, kind, stalls)
+        self.capabilities().external_processes && ProgramPlan(plan).enable_stalls(kind, stalls)
     }
 
     /// Returns the interpreter of declared operations, if the protocol's scenarios can have them.

@@ -1,5 +1,6 @@
 //! The options and the output of [`Subject::run_with`](super::Subject::run_with).
 
+use super::handles::RunHandles;
 use super::{Subject, ThreadDelay};
 use crate::api::crash_points::CrashSurvey;
 use crate::api::inspection::DumpTarget;
@@ -110,6 +111,9 @@ pub struct RunOptions<'a> {
     /// Where real programs save their output. Each path overrides the key of the same name in
     /// `plan.config`.
     pub output_paths: OutputPaths,
+    /// The objects that the caller shares with a run of real programs.
+    #[doc(hidden)]
+    pub handles: RunHandles,
 }
 
 impl Default for RunOptions<'_> {
@@ -124,6 +128,7 @@ impl Default for RunOptions<'_> {
             crash_survey: None,
             log_filter: None,
             output_paths: OutputPaths::default(),
+            handles: RunHandles::default(),
         }
     }
 }
@@ -142,6 +147,7 @@ impl RunOptions<'_> {
             crash_survey: self.crash_survey,
             log_filter: self.log_filter,
             output_paths: self.output_paths,
+            handles: self.handles,
         }
     }
 

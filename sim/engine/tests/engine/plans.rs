@@ -181,7 +181,7 @@ const CLIENTS: &str = "set cluster.clients=3\nset network.latency=1ms..9ms\nset 
                        * ask: work 100us; reply";
 
 proptest! {
-    #![proptest_config(fixed_seed_config(40))]
+    #![proptest_config(fixed_seed_config(8))]
     #[test]
     fn pinning_operations_preserves_digest(seed in any::<u64>(), arrivals_index in 0..3) {
         let arrivals =

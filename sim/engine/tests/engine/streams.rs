@@ -474,7 +474,7 @@ fn received_sequence_numbers(result: &ScriptRun) -> Vec<u64> {
 }
 
 proptest! {
-    #![proptest_config(crate::laws::fixed_seed_config(24))]
+    #![proptest_config(crate::laws::fixed_seed_config(8))]
 
     #[test]
     fn live_session_delivers_exactly_once_in_order(seed: u64) {

@@ -2,6 +2,7 @@
 //! readers later, or in another process, without rerunning the plan.
 
 use serde::{Deserialize, Serialize};
+use squall_engine::class::EventClass;
 use squall_engine::digest::Digest;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId};
@@ -27,6 +28,8 @@ struct Frame {
     event: Event,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     plain_text: Option<String>,
+    #[serde(default, skip_serializing_if = "EventClass::is_default")]
+    class: EventClass,
     digest: u64,
     views: Vec<(NodeId, Option<View>)>,
     sides: Vec<(NodeId, String)>,
@@ -59,9 +62,11 @@ impl Capture {
             nodes: VecMap::new(),
             digest: Digest::default(),
             plain_text: None,
+            class: EventClass::default(),
         };
-        for Frame { event, plain_text, digest, views, sides } in &self.frames {
+        for Frame { event, plain_text, class, digest, views, sides } in &self.frames {
             state.digest = Digest(*digest);
+            state.class = *class;
             state.plain_text.clone_from(plain_text);
             for (id, view) in views {
                 state.nodes.entry(*id).or_default().view.clone_from(view);
@@ -120,6 +125,7 @@ impl Reader for Capture {
         self.frames.push(Frame {
             event: event.clone(),
             plain_text,
+            class: state.class(event.id),
             digest: state.digest().0,
             views,
             sides,
@@ -132,6 +138,7 @@ struct CapturedRunState<'a> {
     roster: Roster,
     nodes: VecMap<NodeId, NodeState>,
     digest: Digest,
+    class: EventClass,
     plain_text: Option<String>,
 }
 
@@ -162,6 +169,10 @@ impl RunState for CapturedRunState<'_> {
 
     fn digest(&self) -> Digest {
         self.digest
+    }
+
+    fn class(&self, _: EventId) -> EventClass {
+        self.class
     }
 
     fn plain_text(&self, _: EventId) -> Option<&str> {

@@ -1,8 +1,7 @@
 //! Checks determinism by comparing two runs of the same plan. The command line and the test harness
 //! share this code, so they agree on what counts as a difference.
 
-use crate::results::causal_history::is_program;
-use crate::results::story::{describe_program_event, format_event_location};
+use crate::results::story::{describe_event, format_event_location};
 use crate::text::to_single_line;
 use crate::{Executor, FinishedRun};
 use serde::{Deserialize, Serialize};
@@ -52,8 +51,7 @@ impl Reader for Observer {
             return;
         }
         let (id, at, participant) = (event.id, event.at, format_event_location(event, run_state));
-        let has_programs = view.as_ref().is_some_and(is_program);
-        let text = if has_programs { describe_program_event(event) } else { event.describe() };
+        let text = describe_event(event, run_state.class(id));
         let mut description = format!("{id} {at}  {participant}  {text}");
         if let Some(view) = view {
             let fields = view.fields().map(|(name, value)| format!(" {name} = {value}"));

@@ -1,6 +1,8 @@
 //! Runs plans of one protocol. Every command and the test harness use an [`Executor`], so they all
 //! share the same watchdog, panic handling and verdicts.
 
+use crate::RunHandles;
+use crate::console_tap::{ConsoleTap, TapState};
 use crate::exec::breakpoint::Breakpoint;
 use crate::exec::finished_run::FinishedRun;
 use crate::exec::log_filter;
@@ -19,6 +21,7 @@ use squall_engine::subject::{
     Decisions, OutputPaths, PlanError, RunOptions, RunOutput, Subject, ThreadDelay,
 };
 use squall_engine::trace::{Reader, RunState};
+use squall_engine::units::Span;
 use std::borrow::BorrowMut;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -53,6 +56,7 @@ pub struct Executor<'a> {
     core_notes: Vec<String>,
     /// The tracker that replaces the watchdog in the next run.
     breakpoint: Option<Rc<dyn HandlerTracker>>,
+    handles: RunHandles,
 }
 
 impl<'a> Executor<'a> {
@@ -71,6 +75,7 @@ impl<'a> Executor<'a> {
             next_output_paths: OutputPaths::default(),
             core_notes: Vec::new(),
             breakpoint: None,
+            handles: RunHandles::default(),
         }
     }
 
@@ -80,6 +85,33 @@ impl<'a> Executor<'a> {
         watchdog: impl BorrowMut<Watchdog> + 'a,
     ) -> Executor<'a> {
         Executor::new(subject, &|| Duration::ZERO, watchdog)
+    }
+
+    /// Passes `handles` to every run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_handles(self, handles: &RunHandles) -> Executor<'a> {
+        Executor { handles: handles.clone(), ..self }
+    }
+
+    /// Returns the handles that every run gets.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn handles(&self) -> &RunHandles {
+        &self.handles
+    }
+
+    /// Passes `tap` to the runs that `work` starts, and returns what the tap has collected.
+    #[doc(hidden)]
+    pub fn with_tap<T>(
+        &mut self,
+        tap: &ConsoleTap,
+        work: impl FnOnce(&mut Self) -> T,
+    ) -> (T, TapState) {
+        let previous = self.handles.console_tap.replace(tap.clone());
+        let result = work(self);
+        self.handles.console_tap = previous;
+        (result, tap.take())
     }
 
     /// Returns the protocol that this executor runs.
@@ -119,7 +151,9 @@ impl<'a> Executor<'a> {
         let nodes = Roster::new(&plan.cluster, &self.subject.facts().kinds).node_names();
         let watchdog: &mut Watchdog = (*self.watchdog).borrow_mut();
         let tracker = watchdog.begin_run(&format!("{}, seed {}", plan.name, plan.seed), nodes);
-        let result = self.subject.inspect(&plan, request, Some(tracker));
+        let mut options = RunOptions::default().with_tracker(Some(tracker));
+        options.handles = self.handles.clone();
+        let result = self.subject.inspect_with(&plan, request, options);
         watchdog.end_run();
         result
     }
@@ -228,7 +262,7 @@ impl<'a> Executor<'a> {
     }
 
     /// Runs a plan with the given options, overriding `options.tracker` with the watchdog's handler
-    /// tracker.
+    /// tracker, and `options.handles` with the executor's.
     pub(crate) fn run_with(
         &mut self,
         plan: Plan,
@@ -239,6 +273,7 @@ impl<'a> Executor<'a> {
         let watchdog: &mut Watchdog = (*self.watchdog).borrow_mut();
         options.tracker =
             Some(self.breakpoint.take().unwrap_or_else(|| watchdog.begin_run(&name, nodes)));
+        options.handles = self.handles.clone();
         if options.reader.is_some() && options.log_filter.is_none() {
             options.log_filter = log_filter::active();
         }
@@ -285,8 +320,13 @@ impl fmt::Debug for Executor<'_> {
 
 /// Reruns a plan and returns its decisions, like [`Executor::run_with_decisions`]. There is no
 /// watchdog, so the plan must be known to terminate.
-pub(crate) fn rerun_for_decisions(subject: &dyn Subject, plan: &Plan) -> Option<Decisions> {
-    let options = RunOptions::default().with_decisions().without_history();
+pub(crate) fn rerun_for_decisions(
+    subject: &dyn Subject,
+    plan: &Plan,
+    handles: &RunHandles,
+) -> Option<Decisions> {
+    let mut options = RunOptions::default().with_decisions().without_history();
+    options.handles = handles.clone();
     rerun_unwatched(subject, plan, options)?.decisions
 }
 
@@ -301,6 +341,21 @@ pub(crate) fn rerun_unwatched(
     let guarded = panics::guard_run(&plan, || subject.run_with(&plan, options));
     let (output, _) = guarded.unwrap_or_else(|error| error.raise());
     output?.ok()
+}
+
+/// Calls `attempt`. If it used the cache of `handles` and failed, calls it again without the cache.
+pub(crate) fn confirm_failure<T, E>(
+    handles: &RunHandles,
+    mut attempt: impl FnMut() -> Result<(FinishedRun, T), E>,
+) -> Result<(FinishedRun, T), E> {
+    let (before, result) = (handles.cache_reuses(), attempt());
+    if handles.cache_reuses() == before
+        || result.as_ref().is_ok_and(|(run, _)| run.signature().is_none())
+    {
+        return result;
+    }
+    let _bypass = handles.bypass_cache();
+    attempt()
 }
 
 /// Forwards the events of a run to several readers.
@@ -325,6 +380,10 @@ impl<'a> Readers<'a> {
 }
 
 impl Reader for Readers<'_> {
+    fn boot_step(&mut self, elapsed: Span, node: &str, lines: &[String]) {
+        self.0.iter_mut().for_each(|reader| reader.boot_step(elapsed, node, lines));
+    }
+
     fn wants_logs(&self) -> bool {
         self.0.iter().any(|reader| reader.wants_logs())
     }
@@ -343,6 +402,10 @@ struct PanicGuard<'a> {
 }
 
 impl Reader for PanicGuard<'_> {
+    fn boot_step(&mut self, elapsed: Span, node: &str, lines: &[String]) {
+        self.reader.boot_step(elapsed, node, lines);
+    }
+
     fn wants_logs(&self) -> bool {
         self.reader.wants_logs()
     }

@@ -4,11 +4,12 @@
 //! Callers get the same results as from an in-process run, and no state carries over from one run
 //! to the next.
 
+use crate::RunHandles;
+use crate::code_coverage::{CodeCoverage, Collector};
 use crate::exec::capture::Capture;
 use crate::exec::panics::{self, InternalError};
 use crate::exec::watchdog::Watchdog;
 use crate::exec::worker::{WorkerFailure, call_worker};
-use crate::results::code_coverage::{CodeCoverage, Collector};
 use crate::{Executor, FinishedRun};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -139,8 +140,8 @@ fn run_requested_plan(
     options.crash_survey = request.crash_survey;
     options.output_paths = request.output_paths;
     let collector = request.measures_coverage.then(Collector::default);
-    let _scope = Collector::enter(collector.as_ref());
-    let mut executor = Executor::untimed(subject, watchdog);
+    let handles = RunHandles::default().with_coverage(collector.as_ref());
+    let mut executor = Executor::untimed(subject, watchdog).with_handles(&handles);
     let (run, recording) = executor.run_with(request.plan, options)?;
     let mut output = RunOutput::new(run.report, recording.decisions);
     output.choice_points = recording.choice_points;
@@ -197,7 +198,7 @@ impl Subject for Isolated {
             choice_points: options.choice_points,
             crash_survey: options.crash_survey,
             output_paths: options.output_paths,
-            measures_coverage: Collector::current().is_some(),
+            measures_coverage: options.handles.coverage.is_some(),
         };
         let incomplete_output = |run: FinishedRun| {
             Ok(RunOutput::new(run.report, request.decisions.then(Default::default)))
@@ -223,7 +224,7 @@ impl Subject for Isolated {
                 ));
             }
         };
-        if let (Some(collector), Some(coverage)) = (Collector::current(), response.coverage) {
+        if let (Some(collector), Some(coverage)) = (options.handles.coverage, response.coverage) {
             collector.add(coverage);
         }
         if let Some(location) = response.panicked_at {
@@ -257,6 +258,15 @@ impl Subject for Isolated {
         tracker: Option<Rc<dyn HandlerTracker>>,
     ) -> Result<Inspection, PlanError> {
         self.subject.inspect(plan, request, tracker)
+    }
+
+    fn inspect_with(
+        &self,
+        plan: &Plan,
+        request: &InspectionRequest,
+        options: RunOptions<'_>,
+    ) -> Result<Inspection, PlanError> {
+        self.subject.inspect_with(plan, request, options)
     }
 
     fn capabilities(&self) -> Capabilities {

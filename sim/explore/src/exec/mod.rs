@@ -3,15 +3,12 @@
 
 pub mod breakpoint;
 pub mod capture;
-pub mod console_tap;
 pub mod determinism;
 pub(crate) mod executor;
 pub(crate) mod finished_run;
 pub mod isolated;
-pub mod job;
 pub mod log_filter;
 pub mod panics;
-pub mod prefix_cache;
 pub(crate) mod threads;
 pub mod watchdog;
 pub mod worker;

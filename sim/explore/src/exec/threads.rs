@@ -1,7 +1,7 @@
 //! Helpers for running work on several host threads.
 
+use crate::RunHandles;
 use crate::exec::panics::{InternalError, catch_internal};
-use crate::exec::prefix_cache::PrefixCache;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -48,33 +48,51 @@ fn capture_internal_error(first_error: &OnceLock<InternalError>, work: impl FnOn
 
 /// Calls `work` for every index in `0..count` on up to `threads` threads, including the calling
 /// thread, and returns the results in index order.
-#[expect(clippy::disallowed_methods, reason = "each run stays on one thread")]
 pub(crate) fn parallel_map<T: Send + Sync>(
     threads: usize,
     count: usize,
     work: &(dyn Fn(usize) -> T + Sync),
 ) -> Vec<T> {
+    parallel_map_with(threads, count, &RunHandles::default(), &|index, _| work(index))
+}
+
+/// Calls `work` once on each of `jobs` threads. The calling thread is one of them, and gets
+/// `handles`.
+pub fn run_jobs(jobs: usize, handles: &RunHandles, work: &(dyn Fn(&RunHandles) + Sync)) {
+    parallel_map_with(jobs, jobs, handles, &|_, handles| work(handles));
+}
+
+/// Like [`parallel_map`], and passes `handles` to `work` on the calling thread. A prefix cache
+/// cannot be shared between threads, so if there is one, each other thread gets only a new cache.
+#[expect(clippy::disallowed_methods, reason = "each run stays on one thread")]
+pub(crate) fn parallel_map_with<T: Send + Sync>(
+    threads: usize,
+    count: usize,
+    handles: &RunHandles,
+    work: &(dyn Fn(usize, &RunHandles) -> T + Sync),
+) -> Vec<T> {
     let next = AtomicUsize::new(0);
     let results: Vec<OnceLock<T>> = (0..count).map(|_| OnceLock::new()).collect();
     let first_error = OnceLock::new();
-    let drain_queue = || {
+    let drain_queue = |handles: &RunHandles| {
         while first_error.get().is_none() {
             let index = next.fetch_add(1, Ordering::Relaxed);
             let Some(result) = results.get(index) else { return };
             capture_internal_error(&first_error, || {
-                result.get_or_init(|| work(index));
+                result.get_or_init(|| work(index, handles));
             });
         }
     };
-    let shares_prefixes = PrefixCache::current().is_some();
+    let new_handles: fn() -> RunHandles = if handles.prefix_cache.is_some() {
+        RunHandles::with_new_cache
+    } else {
+        RunHandles::default
+    };
     std::thread::scope(|scope| {
         for _ in 1..threads.min(count) {
-            scope.spawn(|| {
-                let _scope = shares_prefixes.then(|| PrefixCache::default().enter());
-                drain_queue();
-            });
+            scope.spawn(|| drain_queue(&new_handles()));
         }
-        drain_queue();
+        drain_queue(handles);
     });
     if let Some(error) = first_error.into_inner() {
         error.raise();

@@ -1,8 +1,8 @@
 //! A pool of threads that runs plans in parallel.
 
-use crate::exec::threads::{lock, parallel_map};
+use crate::exec::threads::{lock, parallel_map_with};
 use crate::exec::watchdog::Watchdog;
-use crate::{Executor, FinishedRun};
+use crate::{Executor, FinishedRun, RunHandles};
 use squall_engine::plan::Plan;
 use squall_engine::subject::{PlanError, Subject};
 use std::sync::Mutex;
@@ -44,7 +44,18 @@ impl<'a> WorkerPool<'a> {
         plans: &[Plan],
         stop: &(dyn Fn() -> bool + Sync),
     ) -> Vec<Result<FinishedRun, PlanError>> {
-        parallel_map(self.threads, plans.len(), &|index| {
+        self.run_with_handles(plans, stop, &RunHandles::default())
+    }
+
+    /// Like [`WorkerPool::run_until`], and passes `handles` to the runs on the calling thread.
+    #[doc(hidden)]
+    pub fn run_with_handles(
+        &self,
+        plans: &[Plan],
+        stop: &(dyn Fn() -> bool + Sync),
+        handles: &RunHandles,
+    ) -> Vec<Result<FinishedRun, PlanError>> {
+        parallel_map_with(self.threads, plans.len(), handles, &|index, handles| {
             if stop() {
                 return Err(PlanError("stopped before the run began".to_string()));
             }
@@ -52,6 +63,7 @@ impl<'a> WorkerPool<'a> {
             let mut watchdog = watchdog.expect("each thread has a watchdog");
             let plan = plans[index].clone();
             let result = Executor::new(self.subject, self.clock, &mut watchdog)
+                .with_handles(handles)
                 .run_without_history(plan, None);
             lock(&self.watchdogs).push(watchdog);
             result

@@ -14,10 +14,10 @@ pub use thread_delays::{NeededDelays, find_needed_delays};
 #[doc(hidden)]
 pub use crate::compat::explain::*;
 
+use crate::RunHandles;
 use crate::exec::capture::Capture;
 use crate::exec::executor::rerun_for_decisions;
 use crate::exec::panics;
-use crate::exec::prefix_cache::PrefixCache;
 use crate::results::causal_history::{CausalHistoryReader, Step};
 use crate::results::fingerprint::Fingerprint;
 use crate::results::story::{Selection, StoryBuilder};
@@ -110,12 +110,15 @@ pub struct Options<'a> {
     pub stop: &'a dyn Fn() -> bool,
     /// Runs independent plans in parallel. Does not affect the resulting explanation.
     pub many: Option<&'a RunMany<'a>>,
+    /// The handles for the runs that do not go through the caller's function.
+    #[doc(hidden)]
+    pub handles: Option<&'a RunHandles>,
 }
 
 impl From<Scope> for Options<'_> {
     /// Creates options for sequential runs with no time limit.
     fn from(scope: Scope) -> Self {
-        Options { scope, stop: &|| false, many: None }
+        Options { scope, stop: &|| false, many: None, handles: None }
     }
 }
 
@@ -166,7 +169,6 @@ pub fn explain_with<'b>(
     run: &mut Run<'b>,
     progress: &mut Progress<'b>,
 ) -> Result<Explanation, ShrinkError> {
-    let _scope = PrefixCache::current().unwrap_or_default().enter();
     panics::with_context(plan, || build_explanation(subject, plan, planner, options, run, progress))
 }
 
@@ -273,8 +275,10 @@ impl Explainer<'_, '_> {
         // after a stop request. This costs one more run, so skip it for real programs, whose runs
         // take seconds.
         let is_skipped = || self.subject.capabilities().expensive_runs && self.is_stopped();
-        let record =
-            || if is_skipped() { None } else { rerun_for_decisions(self.subject, self.plan) };
+        let handles = self.options.handles.cloned().unwrap_or_default();
+        let record = || {
+            if is_skipped() { None } else { rerun_for_decisions(self.subject, self.plan, &handles) }
+        };
         self.decisions.get_or_init(record).as_ref()
     }
 

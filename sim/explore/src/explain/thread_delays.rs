@@ -9,10 +9,11 @@ use crate::Symptom;
 use crate::exec::executor::rerun_unwatched;
 use crate::shrink::Run;
 use serde::Serialize;
-use serde_json::Value;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::KindSpec;
-use squall_engine::subject::{DelayScript, RunOptions, RunOutput, Subject, ThreadDelay};
+use squall_engine::subject::{
+    DelayScript, ProgramPlan, RunOptions, RunOutput, Subject, ThreadDelay,
+};
 
 /// Maximum number of runs in a search.
 const RUNS_MAX: u64 = 400;
@@ -98,24 +99,13 @@ pub fn find_needed_delays<'b>(
 }
 
 fn can_delay_threads(plan: &Plan) -> bool {
-    const KEYS: [&str; 5] = ["preempt", "stall", "stall_even", "stall_rare", "stall_sync"];
-    fn enables_delays(key: &str, value: &Value) -> bool {
-        match (key, value) {
-            ("threads", _) if value == "shuffled" => true,
-            ("limits", _) if KEYS.iter().any(|key| !value[key].is_null()) => true,
-            (_, Value::Object(table)) => table.iter().any(|(key, it)| enables_delays(key, it)),
-            _ => false,
-        }
-    }
-    let restarts = plan.faults.iter().filter_map(|fault| fault.restart.as_ref());
-    enables_delays("config", &plan.config)
-        || restarts.flat_map(|it| &it.config).any(|(key, value)| enables_delays(key, value))
+    ProgramPlan(plan).delays_threads()
         || plan.faults.iter().any(|fault| matches!(fault.spec().kind, KindSpec::ThreadStall(_)))
 }
 
 fn with_script(plan: &Plan, script: &DelayScript) -> Plan {
     let mut plan = plan.clone();
-    plan.config[DelayScript::KEY] = serde_json::to_value(script).expect("a script is plain data");
+    ProgramPlan(&mut plan).set_delay_script(script);
     plan
 }
 

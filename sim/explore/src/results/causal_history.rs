@@ -4,15 +4,15 @@
 //! Every step is an event from the run, and is listed after all of its causes.
 
 use crate::results::story::{
-    Selection, describe_program_event, describe_program_timer, describe_timer_effect,
-    format_change, is_deferred_effect, is_routine_effect,
+    Selection, describe_event, describe_topic, format_change, is_deferred_effect,
 };
+use crate::store::legacy_classes::{effect_topic, output_preview, timer_topic};
 use crate::text::to_single_line;
 use serde::{Deserialize, Serialize};
+use squall_engine::class::{EventClass, FieldClass, Topic};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::network::Loss;
-use squall_engine::scenario::fault::BeforeSync;
 use squall_engine::sim::Violation;
 use squall_engine::sorted::{VecMap, VecSet};
 use squall_engine::trace::{Reader, RunState};
@@ -110,6 +110,7 @@ pub struct CausalHistoryReader {
 #[derive(Debug)]
 struct EventRecord {
     event: Event,
+    class: EventClass,
     /// Index of the previous event at the same participant.
     previous: Option<usize>,
     changes: Vec<ViewChange>,
@@ -157,38 +158,23 @@ impl Reader for CausalHistoryReader {
                 term = view.term();
             }
         }
-        self.records.push(EventRecord { event: event.clone(), previous, changes, role, term });
+        let (event, class) = (event.clone(), state.class(event.id));
+        self.records.push(EventRecord { event, class, previous, changes, role, term });
     }
-}
-
-/// Returns true if a view is that of a real program.
-pub(crate) fn is_program(view: &View) -> bool {
-    view.fields().any(|(name, _)| name == "prints")
 }
 
 pub(crate) fn diff_views(old: &View, new: &View) -> Vec<ViewChange> {
     let before: VecMap<&str, &str> = old.fields().collect();
-    // Skip fields that hold program output, since the event's own text already includes it.
-    let is_program = is_program(old) || is_program(new);
-    let is_output = |name: &str| {
-        name.starts_with("print")
-            || name == "said so far"
-            || is_program
-                && matches!(
-                    name,
-                    "connections"
-                        | "clients"
-                        | "hash of sent bytes"
-                        | BeforeSync::ACROSS_BLOCKS_FIELD
-                )
+    let is_shown = |class, value| match class {
+        FieldClass::Output | FieldClass::Internal | FieldClass::Detail => false,
+        FieldClass::Reached => !new.has_value(FieldClass::Violated, value),
+        _ => true,
     };
-    let is_violated = |name: &str, value: &str| {
-        is_program && name == "reached" && new.fields().any(|field| field == ("violated", value))
-    };
-    let changed = new.fields().filter(|(name, value)| {
-        before.get(name) != Some(value) && !is_output(name) && !is_violated(name, value)
+    let fields = new.fields().zip(new.classes());
+    let changed = fields.filter(|((name, value), class)| {
+        before.get(name) != Some(value) && is_shown(*class, *value)
     });
-    let change = |(field, after): (&str, &str)| ViewChange {
+    let change = |((field, after), _): ((&str, &str), FieldClass)| ViewChange {
         field: field.to_string(),
         before: before.get(field).map(|value| (*value).to_string()).unwrap_or_default(),
         after: after.to_string(),
@@ -235,11 +221,11 @@ impl CausalHistoryReader {
             (self.records[*index].event.id, self.build_step(*index, &nearest[*index]))
         };
         let mut steps: VecMap<EventId, Step> = indices.iter().map(build).collect();
-        for (index, EventRecord { event, .. }) in self.records.iter().enumerate() {
+        for (index, EventRecord { event, class, .. }) in self.records.iter().enumerate() {
             let handler = steps.get_mut(&event.cause).filter(|_| is_deferred_effect(event.kind));
             let Some(handler) = handler else { continue };
             let effect = self.build_step(index, &[]);
-            if event.kind == EventKind::Effect && !is_routine_effect(&effect.text) {
+            if class.topic == Topic::NotableEffect {
                 handler.text = format!("{} · {}", handler.text, effect.text);
             }
             if effect.role.is_some() {
@@ -289,7 +275,7 @@ impl CausalHistoryReader {
     #[must_use]
     pub fn event_line(&self, event: EventId) -> Option<(Time, String)> {
         let record = &self.records[self.event_index(event)?];
-        Some((record.event.at, self.format_event(&record.event)))
+        Some((record.event.at, self.format_event(&record.event, record.class)))
     }
 
     /// Returns the id and time of every event.
@@ -465,7 +451,7 @@ impl CausalHistoryReader {
         Some((wanted, senders.into_iter().map(|id| self.names[&id].clone()).collect()))
     }
 
-    fn format_event(&self, event: &Event) -> String {
+    fn format_event(&self, event: &Event, class: EventClass) -> String {
         let name = |id: NodeId| self.names.get(&id).map_or("", String::as_str);
         let participant = match (event.kind, event.place) {
             (EventKind::Deliver { from, .. }, Some(to)) | (EventKind::Lost { from, to, .. }, _) => {
@@ -474,8 +460,7 @@ impl CausalHistoryReader {
             (_, Some(participant)) => name(participant).to_string(),
             (_, None) => "storm".to_string(),
         };
-        let has_programs = self.views.values().next().is_some_and(is_program);
-        let text = if has_programs { describe_program_event(event) } else { event.describe() };
+        let text = describe_event(event, class);
         format!("{participant}  {text}")
     }
 }
@@ -509,20 +494,29 @@ impl Step {
     /// Describes the step, for example `n4 becomes leader, term 4 after Vote from n3, n5`.
     #[must_use]
     pub fn describe(&self) -> String {
-        self.describe_with(Step::describe_action)
+        self.describe_with(&|_| false, Step::describe_action)
     }
 
     /// Describes a step of a real program, for example `api1 -> redis1: connects to port 6379`.
     #[must_use]
     pub fn describe_for_program(&self) -> String {
-        self.describe_with(|step, input| match (step.kind, &step.place, &step.peer) {
+        // A step cannot gain a field for its class.
+        let has_trace = self.stack_trace().next().is_some();
+        let is_repeated = |note: &str| {
+            let Some(preview) = output_preview(note) else { return false };
+            let is_quoted = |line: &str| self.remarks.iter().any(|remark| remark.contains(line));
+            has_trace || preview.trim_end_matches('…').split(" / ").all(is_quoted)
+        };
+        self.describe_with(&is_repeated, |step, input| match (step.kind, &step.place, &step.peer) {
             (StepKind::Timer, Some(node), _) => {
                 let role = step.new_role().map(|role| format!(" and becomes {role}"));
-                format!("{node} {}{}", describe_program_timer(input), role.unwrap_or_default())
+                let action = describe_topic(timer_topic(input)).unwrap_or(input);
+                format!("{node} {action}{}", role.unwrap_or_default())
             }
             _ if step.new_role().is_some() => step.describe_action(input),
             (StepKind::Other, Some(node), _) => {
-                let effect = describe_timer_effect(input).map(|it| format!("{node} {it}"));
+                let effect =
+                    describe_topic(effect_topic(input, true)).map(|it| format!("{node} {it}"));
                 effect.unwrap_or_else(|| step.describe_action(input))
             }
             (StepKind::Delivery, Some(to), Some(from)) => format!("{from} -> {to}: {input}"),
@@ -536,15 +530,13 @@ impl Step {
         self.remarks.iter().filter(|remark| remark.ends_with('\n')).flat_map(|it| it.lines())
     }
 
-    fn describe_with(&self, describe_action: fn(&Step, &str) -> String) -> String {
+    fn describe_with(
+        &self,
+        is_repeated: &dyn Fn(&str) -> bool,
+        describe_action: fn(&Step, &str) -> String,
+    ) -> String {
         let (input, notes) = self.text.split_once(" · ").unwrap_or((&self.text, ""));
         let mut text = describe_action(self, input);
-        let has_trace = self.stack_trace().next().is_some();
-        let is_repeated = |note: &str| {
-            let Some(preview) = note.strip_prefix("prints ") else { return false };
-            let is_quoted = |line: &str| self.remarks.iter().any(|remark| remark.contains(line));
-            has_trace || preview.trim_end_matches('…').split(" / ").all(is_quoted)
-        };
         for note in notes.split(" · ").filter(|note| !note.is_empty() && !is_repeated(note)) {
             text = format!("{text} · {note}");
         }

@@ -4,7 +4,6 @@
 pub mod bound_chart;
 pub(crate) mod bounded;
 pub mod causal_history;
-pub mod code_coverage;
 pub mod coverage;
 pub(crate) mod crash_coverage;
 pub mod fingerprint;

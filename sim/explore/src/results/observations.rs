@@ -118,6 +118,27 @@ impl ObservationTotals {
                 }
             },
         );
+        self.merge_services(more);
+    }
+
+    fn merge_services(&mut self, more: &Observations) {
+        self.is_truncated |= merge_rows(
+            &mut self.rows.reached_services,
+            &more.reached_services,
+            |a, b| a.0.cmp(&b.0),
+            |sum, row| sum.1 |= row.1,
+        );
+        self.is_truncated |= merge_rows(
+            &mut self.rows.stuck_links,
+            &more.stuck_links,
+            |a, b| (&a.client, &a.server).cmp(&(&b.client, &b.server)),
+            |sum, row| {
+                sum.runs = sum.runs.saturating_add(row.runs);
+                if (row.seed, &row.sentence) < (sum.seed, &sum.sentence) {
+                    (sum.seed, sum.sentence) = (row.seed, row.sentence.clone());
+                }
+            },
+        );
     }
 }
 
@@ -130,6 +151,7 @@ fn merge_route(sum: &mut RouteStats, route: &RouteStats) {
     let RequestCounts { sent, succeeded, rejected, failed, open } =
         RequestCounts::of(sum).plus(RequestCounts::of(route));
     *sum = RouteStats { sent, succeeded, rejected, failed, open, ..std::mem::take(sum) };
+    sum.errors.merge(&route.errors);
     sum.latency_max = sum.latency_max.max(route.latency_max);
     if let Some((sum, more)) = sum.availability.as_mut().zip(route.availability.as_ref()) {
         sum.observed += more.observed;

@@ -1,11 +1,10 @@
 //! Lists the settings that differ between a shrunk plan and the original plan.
 
-use super::programs::ORIGINAL_DURATION_KEY;
-use super::test_commands::TEST_COMMANDS_KEY;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use squall_engine::plan::Plan;
 use squall_engine::sorted::VecSet;
+use squall_engine::subject::{PlanKey, ProgramPlan};
 use std::fmt;
 
 /// A setting that shrinking changed.
@@ -52,27 +51,27 @@ pub fn diff_settings(before: &Plan, after: &Plan) -> Vec<SettingChange> {
 /// checksums and message overrides. Workload phases and the original duration are also omitted,
 /// because they change only with the run's duration.
 fn settings_as_json(plan: &Plan) -> Value {
-    let mut workload = plan.workload.clone();
-    workload.phases.clear();
-    let mut config = plan.config.clone();
-    if let Some(table) = config.as_object_mut() {
-        table.remove(ORIGINAL_DURATION_KEY);
-        table.remove(TEST_COMMANDS_KEY);
-        table.remove("checksums");
-        table.remove(squall_engine::sim::ObservedFailure::CONTINUE_KEY);
-    }
+    let mut plan = plan.clone();
+    plan.workload.phases.clear();
+    ProgramPlan(&mut plan).remove(&[
+        PlanKey::OriginalDuration,
+        PlanKey::TestCommands,
+        PlanKey::Checksums,
+        PlanKey::ComparesRecovery,
+        PlanKey::ContinuesAfterAssertions,
+    ]);
     json!({
         "budget": plan.budget,
         "checks": plan.checks,
         "clocks": plan.clocks,
         "cluster": plan.cluster,
-        "config": config,
+        "config": plan.config,
         "disk": plan.disk,
         "limits": plan.limits,
         "measures": plan.measures,
         "network": plan.network,
         "scenario": plan.scenario,
-        "workload": workload,
+        "workload": plan.workload,
     })
 }
 

@@ -39,9 +39,9 @@ pub(crate) use network::has_constant_network;
 pub use obstacles::{Obstacle, ShrinkOutcome};
 pub(crate) use triggers::{TriggerCounts, has_counting_trigger};
 
+use crate::RunHandles;
 use crate::Symptom;
 use crate::exec::panics;
-use crate::exec::prefix_cache::PrefixCache;
 use crate::results::causal_history::CausalHistoryReader;
 use crate::results::fingerprint::{Fingerprint, compute_fingerprint};
 use candidate::CandidateKey;
@@ -151,25 +151,39 @@ pub fn shrink_with_obstacles(
     run: &mut Run<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<ShrinkOutcome, ShrinkError> {
-    shrink_with_trigger_counts(subject, plan, limits, TriggerCounts::Lower, run, progress)
+    shrink_with_handles(subject, plan, limits, &RunHandles::default(), run, progress)
 }
 
-/// Like [`shrink_with_obstacles`], but the caller chooses whether triggers may fire earlier.
+/// Like [`shrink_with_obstacles`], for a `run` that uses `handles`. A result that depends on their
+/// prefix cache is confirmed without it.
+#[doc(hidden)]
+pub fn shrink_with_handles(
+    subject: &dyn Subject,
+    plan: &Plan,
+    limits: ShrinkLimits<'_>,
+    handles: &RunHandles,
+    run: &mut Run<'_>,
+    progress: &mut Progress<'_>,
+) -> Result<ShrinkOutcome, ShrinkError> {
+    shrink_with_trigger_counts(subject, plan, limits, TriggerCounts::Lower, handles, run, progress)
+}
+
+/// Like [`shrink_with_handles`], but the caller chooses whether triggers may fire earlier.
 pub(crate) fn shrink_with_trigger_counts(
     subject: &dyn Subject,
     plan: &Plan,
     limits: ShrinkLimits<'_>,
     trigger_counts: TriggerCounts,
+    handles: &RunHandles,
     run: &mut Run<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<ShrinkOutcome, ShrinkError> {
     let plan = &settings::stop_at_first_failure(plan);
     panics::with_context(plan, || {
-        let cache = PrefixCache::default();
-        let scope = cache.enter();
         let mut shrinker = Shrinker::new(subject, plan, limits, run, progress)?;
         let original = shrinker.fallback.clone();
         shrinker.trigger_counts = trigger_counts;
+        shrinker.handles = handles.clone();
         let first = shrinker.fingerprint_and_message()?;
         let bound = shrinker.double_upper_bound_while_violated();
         shrinker.find_minimal_plan();
@@ -178,8 +192,8 @@ pub(crate) fn shrink_with_trigger_counts(
         if let Some(bound) = bound {
             shrinker.restore_bound(bound).map_err(ShrinkError::Plan)?;
         }
-        drop(scope);
-        if cache.reuses() > 0 && shrinker.best != *plan && !shrinker.confirm_best() {
+        let _bypass = handles.bypass_cache();
+        if handles.cache_reuses() > 0 && shrinker.best != *plan && !shrinker.confirm_best() {
             (shrinker.best, shrinker.report) = original;
             obstacles = vec![Obstacle::NotRepeatable];
         }
@@ -299,6 +313,7 @@ struct Shrinker<'a, 'b> {
     /// The fingerprint of the best plan, if its run has already provided it.
     fingerprint: Option<Fingerprint>,
     trigger_counts: TriggerCounts,
+    handles: RunHandles,
 }
 
 impl<'a, 'b> Shrinker<'a, 'b> {
@@ -348,6 +363,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
             tried: BTreeSet::new(),
             retries_max: RETRIES,
             trigger_counts: TriggerCounts::Lower,
+            handles: RunHandles::default(),
         })
     }
 

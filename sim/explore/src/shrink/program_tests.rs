@@ -143,7 +143,8 @@ fn explaining_programs_tests_faults_before_it_reseeds() {
         runs.set(runs.get() + 1);
         real(plan, reader)
     };
-    let options = Options { scope: Scope::Whole, stop: &|| runs.get() >= 4, many: None };
+    let options =
+        Options { scope: Scope::Whole, stop: &|| runs.get() >= 4, many: None, handles: None };
     let explanation =
         explain_with(&FakePrograms, &failing_plan(), None, options, &mut run, &mut |_, _, _| {})
             .expect("the plan fails");

@@ -6,7 +6,6 @@
 use super::duration::{Slack, floor_to_millis, storm_end};
 use super::network::{constant_network, typical_latency};
 use super::operations::{earliest_start, retain_by_position, retain_operations};
-use super::test_commands::TEST_COMMANDS_KEY;
 use super::{PlanList, Shrinker};
 use crate::results::causal_history::CausalHistoryReader;
 use crate::results::fingerprint::Fingerprint;
@@ -16,6 +15,7 @@ use squall_engine::scenario::fault::Fault;
 use squall_engine::scenario::protocol_info::ISOLATION;
 use squall_engine::scenario::tables::Consistency;
 use squall_engine::sorted::VecSet;
+use squall_engine::subject::{PlanKey, ProgramPlan};
 use squall_engine::units::{Span, SpanRange};
 use squall_engine::violation_class::ViolationClass;
 
@@ -28,10 +28,6 @@ const DECLARED_EFFORT: u8 = 3;
 const MARGIN: Span = Span::secs(1);
 /// Maximum number of chunks to split the operations into, until the other passes have run.
 const CHUNKS_MAX: usize = 16;
-/// The `[config]` keys of commands that rely on the calm.
-const COMMAND_KEYS: [&str; 3] = ["drivers", "final_checks", TEST_COMMANDS_KEY];
-/// The `[config]` key for the duration before shrinking. Programs derive their deadlines from it.
-pub(super) const ORIGINAL_DURATION_KEY: &str = "original_duration";
 
 impl Shrinker<'_, '_> {
     pub(super) fn run_program_passes(&mut self) {
@@ -92,14 +88,13 @@ impl Shrinker<'_, '_> {
         let duration = self.best.scenario.duration;
         if !self.subject.starts_programs()
             || plan.scenario.duration >= duration
-            || !plan.config.is_object()
-            || !plan.config[ORIGINAL_DURATION_KEY].is_null()
+            || ProgramPlan(&plan).has(PlanKey::OriginalDuration)
         {
             return plan;
         }
         let mut marked = plan.clone();
-        marked.config[ORIGINAL_DURATION_KEY] = serde_json::json!(duration);
-        // A subject from another crate may reject `ORIGINAL_DURATION_KEY`. If so, omit the key.
+        ProgramPlan(&mut marked).set_original_duration(duration);
+        // A subject from another crate may reject the original duration. If so, omit it.
         if self.is_valid(&marked) { marked } else { plan }
     }
 
@@ -165,9 +160,7 @@ impl Shrinker<'_, '_> {
     /// Returns true if the programs bring their own workload or checks. Without the calm, those
     /// could keep the repro failing after the bug is fixed.
     fn needs_calm(&self) -> bool {
-        let has_commands =
-            |key: &&str| self.best.config[*key].as_array().is_some_and(|list| !list.is_empty());
-        self.report.history.is_empty() || COMMAND_KEYS.iter().any(has_commands)
+        self.report.history.is_empty() || ProgramPlan(&self.best).has_commands()
     }
 
     /// Lists the operations, and gives a fixed time to each fault that counts events: with fewer

@@ -7,7 +7,7 @@
 use super::Shrinker;
 use serde_json::Value;
 use squall_engine::plan::Plan;
-use squall_engine::sim::ObservedFailure;
+use squall_engine::subject::{PlanKey, ProgramPlan};
 use squall_engine::violation_class::depends_on_load;
 
 impl Shrinker<'_, '_> {
@@ -77,7 +77,9 @@ impl Shrinker<'_, '_> {
 
 /// Makes a run of real programs stop at its first failed assertion, which is the failure to shrink.
 pub(super) fn stop_at_first_failure(plan: &Plan) -> Plan {
-    with_config_value(plan, ObservedFailure::CONTINUE_KEY, None)
+    let mut plan = plan.clone();
+    ProgramPlan(&mut plan).remove(&[PlanKey::ContinuesAfterAssertions]);
+    plan
 }
 
 fn with_config_value(plan: &Plan, key: &str, value: Option<Value>) -> Plan {

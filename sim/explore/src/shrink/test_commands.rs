@@ -2,35 +2,20 @@
 
 use super::Shrinker;
 use super::duration::{floor_to_millis, storm_end};
-use serde::Deserialize;
-use serde_json::{Value, json};
-use squall_engine::plan::Plan;
+use squall_engine::subject::ProgramPlan;
 use squall_engine::units::SpanRange;
 
-/// The `[config]` key under which a plan of real programs lists the commands.
-pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
-/// The key for a command's start period. A command without this key never starts in the storm.
-const PERIOD_KEY: &str = "starts";
 /// The number of bisection steps for each end of a period.
 const BISECTION_STEPS: usize = 4;
-
-/// Returns the index and the period of each command that may start during the storm.
-fn periods(plan: &Plan) -> Vec<(usize, SpanRange)> {
-    let commands = plan.config[TEST_COMMANDS_KEY].as_array().into_iter().flatten().enumerate();
-    let period = |(index, command): (usize, &Value)| {
-        Some((index, SpanRange::deserialize(&command[PERIOD_KEY]).ok()?))
-    };
-    commands.filter_map(period).collect()
-}
 
 impl Shrinker<'_, '_> {
     pub(super) fn minimise_test_commands(&mut self) {
         self.current_pass = "test commands";
-        let all = periods(&self.best);
+        let all = ProgramPlan(&self.best).test_periods();
         if all.len() > 1 {
             self.remove_test_commands_by_halves(&all);
         }
-        for (index, SpanRange { low, high }) in periods(&self.best) {
+        for (index, SpanRange { low, high }) in ProgramPlan(&self.best).test_periods() {
             let mut period = SpanRange { low, high: high.min(storm_end(&self.best)).max(low) };
             for is_start in [true, false] {
                 period = self.bisect_period(index, period, is_start);
@@ -43,7 +28,7 @@ impl Shrinker<'_, '_> {
         for half in [first, second] {
             let mut candidate = self.best.clone();
             for (index, _) in half {
-                candidate.config[TEST_COMMANDS_KEY][*index][PERIOD_KEY] = Value::Null;
+                ProgramPlan(&mut candidate).set_test_period(*index, None);
             }
             if !self.try_without_reseeding(candidate) && half.len() > 1 {
                 self.remove_test_commands_by_halves(half);
@@ -60,7 +45,7 @@ impl Shrinker<'_, '_> {
             let middle = floor_to_millis((*end + limit) / 2).clamp(period.low, period.high);
             *end = middle;
             let mut candidate = self.best.clone();
-            candidate.config[TEST_COMMANDS_KEY][index][PERIOD_KEY] = json!(narrower);
+            ProgramPlan(&mut candidate).set_test_period(index, Some(narrower));
             if self.try_without_reseeding(candidate) {
                 period = narrower;
             } else {

@@ -223,7 +223,7 @@ impl Shrinker<'_, '_> {
         }
         self.runs += 1;
         self.events += self.subject.cost(self.report.outcome.events);
-        rerun_for_decisions(self.subject, plan)
+        rerun_for_decisions(self.subject, plan, &self.handles)
     }
 }
 

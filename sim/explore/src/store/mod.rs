@@ -3,5 +3,7 @@
 pub(crate) mod decimal;
 pub mod files;
 pub(crate) mod json;
+#[doc(hidden)]
+pub mod legacy_classes;
 pub mod repro;
 pub mod trace_file;

@@ -7,6 +7,7 @@ use crate::store::files::{format_write_error, temp_path};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::Serialize;
+use squall_engine::class::EventClass;
 use squall_engine::event::Event;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Report;
@@ -27,17 +28,24 @@ impl std::fmt::Display for TraceError {
 
 impl std::error::Error for TraceError {}
 
-/// A [`Line::Event`] whose event has the additional key `logs`, which older versions ignore.
+/// A [`Line`] with additional keys, which older versions ignore.
 #[derive(Serialize)]
-struct LineWithLogs<'a> {
-    event: EventWithLogs<'a>,
-}
-
-#[derive(Serialize)]
-struct EventWithLogs<'a> {
-    #[serde(flatten)]
-    event: &'a Event,
-    logs: &'a [LogRecord],
+#[serde(rename_all = "snake_case")]
+enum ExtendedLine<'a> {
+    Header {
+        #[serde(flatten)]
+        header: &'a Header,
+        /// Tells the loader that a missing class is the default, and must not be inferred.
+        has_classes: bool,
+    },
+    Event {
+        #[serde(flatten)]
+        event: &'a Event,
+        #[serde(skip_serializing_if = "EventClass::is_default")]
+        class: EventClass,
+        #[serde(skip_serializing_if = "<[_]>::is_empty")]
+        logs: &'a [LogRecord],
+    },
 }
 
 /// A trace file being written.
@@ -66,7 +74,7 @@ impl TraceFile {
         let encoder = Some(GzEncoder::new(BufWriter::new(file), Compression::fast()));
         let recorder = Recorder::new(usize::MAX);
         let mut trace = TraceFile { path, partial_path, encoder, recorder, write_error: None };
-        trace.write(&Line::Header(Box::new(Header::new(plan, kinds))));
+        trace.write(&ExtendedLine::Header { header: &Header::new(plan, kinds), has_classes: true });
         Ok(trace)
     }
 
@@ -106,12 +114,10 @@ impl TraceFile {
 impl Reader for TraceFile {
     fn event(&mut self, event: &Event, scene: &dyn RunState) {
         self.recorder.event(event, scene);
-        let logs = &scene.logs(event.id);
+        let (class, logs) = (scene.class(event.id), &scene.logs(event.id));
         for line in std::mem::take(&mut self.recorder.lines) {
             match &line {
-                Line::Event(event) if !logs.is_empty() => {
-                    self.write(&LineWithLogs { event: EventWithLogs { event, logs } });
-                }
+                Line::Event(event) => self.write(&ExtendedLine::Event { event, class, logs }),
                 _ => self.write(&line),
             }
         }

@@ -4,6 +4,7 @@
 use super::Sample;
 use super::substitution::replace_partitions;
 use super::variants::Circumstances;
+use crate::RunHandles;
 use crate::results::causal_history::CausalHistoryReader;
 use crate::results::fingerprint::Fingerprint;
 use crate::results::fingerprint::legacy::LegacyCandidates;
@@ -67,9 +68,11 @@ pub(super) fn shrink_sample(
     sample: &Sample,
     known: &VecSet<Fingerprint>,
     limits: ShrinkLimits<'_>,
+    handles: &RunHandles,
     run: &mut Run<'_>,
 ) -> Option<ShrunkSample> {
-    let mut shrink = |counts| shrink_and_try_unmerged(subject, sample, known, limits, counts, run);
+    let mut shrink =
+        |counts| shrink_and_try_unmerged(subject, sample, known, limits, counts, handles, run);
     let mut shrunk = shrink(TriggerCounts::Lower)?;
     // The shrinker for real programs does not depend on `TriggerCounts`.
     let may_differ =
@@ -89,29 +92,44 @@ fn shrink_and_try_unmerged(
     known: &VecSet<Fingerprint>,
     limits: ShrinkLimits<'_>,
     counts: TriggerCounts,
+    handles: &RunHandles,
     run: &mut Run<'_>,
 ) -> Option<ShrunkSample> {
     let mut seen = VecSet::new();
-    let mut shrunk =
-        shrink_and_look_up(subject, sample, known, limits, counts, &mut |plan, reader| {
+    let mut shrunk = shrink_and_look_up(
+        subject,
+        sample,
+        known,
+        limits,
+        counts,
+        handles,
+        &mut |plan, reader| {
             let finished = run(plan, reader)?;
             if sample.finding.is_reproduced_by(&finished) {
                 seen.extend(finished.report.outcome.violation().map(Violation::signature));
             }
             Ok(finished)
-        })?;
+        },
+    )?;
     if seen.len() > 1 && !known.is_empty() && !shrunk.is_known(known) {
         // Imitate older versions, which shrank only to runs with exactly the original signature.
         let mut first = None;
-        let strict =
-            shrink_and_look_up(subject, sample, known, limits, counts, &mut |plan, reader| {
+        let strict = shrink_and_look_up(
+            subject,
+            sample,
+            known,
+            limits,
+            counts,
+            handles,
+            &mut |plan, reader| {
                 let mut finished = run(plan, reader)?;
                 let own = finished.report.outcome.violation().map(Violation::signature);
                 if own.is_some() && *first.get_or_insert_with(|| own.clone()) != own {
                     finished.report.outcome.ending = Ending::Passed;
                 }
                 Ok(finished)
-            });
+            },
+        );
         shrunk.has_legacy_entry = strict.is_some_and(|strict| strict.has_legacy_entry);
     }
     Some(shrunk)
@@ -123,6 +141,7 @@ fn shrink_and_look_up(
     known: &VecSet<Fingerprint>,
     limits: ShrinkLimits<'_>,
     counts: TriggerCounts,
+    handles: &RunHandles,
     run: &mut Run<'_>,
 ) -> Option<ShrunkSample> {
     let (mut variants, mut is_first) = (LegacyCandidates::default(), true);
@@ -146,6 +165,7 @@ fn shrink_and_look_up(
         &repro.plan,
         limits,
         counts,
+        handles,
         &mut observed_run,
         &mut |_, _, _| {},
     )

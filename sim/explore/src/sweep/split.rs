@@ -9,6 +9,7 @@ use super::findings::{Finding, Findings, Sample, ShrinkSummary, severity_key};
 use super::sample::{ShrunkSample, shrink_sample};
 use super::variants::{Circumstances, merge_variants};
 use super::workers::SweepEnvironment;
+use crate::RunHandles;
 use crate::exec::threads::{lock, run_on_threads};
 use crate::results::fingerprint::Fingerprint;
 use crate::results::verdict::RunVerdict;
@@ -252,8 +253,9 @@ fn run_shrink_worker(shared: &SharedState<'_, '_>, thread: usize, is_retry: bool
         }
         let sample = &shared.groups[task.0].1[task.1];
         let Some(subject) = (shared.options.subject)(&sample.repro.plan) else { continue };
+        let handles = RunHandles::with_new_cache();
         let mut run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
-            host.run(subject, plan.clone(), reader, &mut watchdog)
+            host.run_with_handles(subject, plan.clone(), reader, &mut watchdog, &handles)
         };
         let deadline = if is_retry { None } else { shared.deadline_of(index) };
         let stop = || host.enough() || deadline.is_some_and(|deadline| deadline <= host.clock());
@@ -262,8 +264,9 @@ fn run_shrink_worker(shared: &SharedState<'_, '_>, thread: usize, is_retry: bool
         // If the run no longer fails, the code has changed or is nondeterministic. The caller
         // determines which.
         if let Some(shrunk) =
-            shrink_sample(subject, sample, &baseline_fingerprints, limits, &mut run)
+            shrink_sample(subject, sample, &baseline_fingerprints, limits, &handles, &mut run)
         {
+            let _bypass = handles.bypass_cache();
             let has_peer = shared.tasks.iter().any(|other| {
                 other != task && shared.groups[other.0].0.scenario == sample.finding.scenario
             });

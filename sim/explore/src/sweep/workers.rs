@@ -4,17 +4,18 @@
 //! completed even if the sweep is stopped.
 
 use super::{Finding, Findings, RunFeedback, RunSpace, Strategy, Task, Variant, run_for_strategy};
+use crate::RunHandles;
+use crate::code_coverage::Collector;
+use crate::exec::executor::confirm_failure;
 use crate::exec::panics::{InternalError, catch_internal};
-use crate::exec::prefix_cache::{PrefixCache, confirm_failure};
 use crate::exec::threads::{lock, run_on_threads};
 use crate::exec::watchdog::Watchdog;
-use crate::results::code_coverage::Collector;
 use crate::store::repro::Repro;
 use crate::{Executor, FinishedRun, Tally};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::scenario::protocol_info::ASSERTIONS;
-use squall_engine::subject::{PlanError, Subject};
+use squall_engine::subject::{PlanError, ProgramPlan, Subject};
 use squall_engine::trace::Reader;
 use std::fmt;
 use std::sync::Mutex;
@@ -64,6 +65,21 @@ pub trait SweepEnvironment: Sync {
         watchdog: &mut Watchdog,
     ) -> Result<FinishedRun, PlanError> {
         Executor::new(subject, &|| self.clock(), watchdog).run_without_history(plan, reader)
+    }
+
+    /// Like [`SweepEnvironment::run`], which the default calls. An environment for real programs
+    /// overrides this method to pass `handles` to its executor.
+    #[doc(hidden)]
+    fn run_with_handles(
+        &self,
+        subject: &dyn Subject,
+        plan: Plan,
+        reader: Option<&mut dyn Reader>,
+        watchdog: &mut Watchdog,
+        handles: &RunHandles,
+    ) -> Result<FinishedRun, PlanError> {
+        let _ = handles;
+        self.run(subject, plan, reader, watchdog)
     }
 
     /// Called by [`sweep`] when a worker thread takes a task, and with `None` when the thread has
@@ -270,18 +286,19 @@ impl SharedState<'_> {
         worker: &WorkerState,
         strategy: &dyn Strategy,
         task: Task,
-        prefixes: &PrefixCache,
+        handles: &RunHandles,
     ) -> Result<(), SweepError> {
         let variant = &self.sweep.lanes[task.lane];
         let plan = strategy.plan(variant, task).map_err(SweepError::Scenario)?;
         let Some(plan) = plan else { return Ok(()) };
         let (subject, watchdog) = (variant.planner.subject(), &mut *lock(&worker.watchdog));
-        let mut run = |plan| run_for_strategy(strategy, (task, plan), subject, self.host, watchdog);
-        let shares_boot = subject.starts_programs() && plan.config["start"] == "shared";
+        let mut run =
+            |plan| run_for_strategy(strategy, (task, plan), subject, self.host, watchdog, handles);
+        let shares_boot = subject.starts_programs() && ProgramPlan(&plan).shares_boot();
         let (mut finished, states) = if shares_boot {
-            let _scope = prefixes.enter();
-            confirm_failure(|| run(plan.clone()))?
+            confirm_failure(handles, || run(plan.clone()))?
         } else {
+            let _bypass = handles.bypass_cache();
             run(plan)?
         };
         finished.plan.varied.splice(0..0, variant.cell.iter().cloned());
@@ -324,7 +341,9 @@ impl SharedState<'_> {
             let allowed = serde_json::json!(plan.checks.allowed_assertions());
             let mut sets = self.sweep.sets.clone();
             sets.push(format!("checks.allow_assertions={allowed}"));
-            let run = || self.host.run(variant.planner.subject(), plan, None, watchdog);
+            let handles = RunHandles::default().with_coverage(self.host.code_coverage());
+            let subject = variant.planner.subject();
+            let run = || self.host.run_with_handles(subject, plan, None, watchdog, &handles);
             let rerun = match previous.derive_next_failure(&reason_of).map_or_else(run, Ok) {
                 Ok(rerun) => rerun,
                 // Ignore the error: it may result from a failure that the sweep already reports.
@@ -379,11 +398,10 @@ impl SharedState<'_> {
 /// Runs tasks on the current thread until no task with an index below `end` remains.
 fn run_worker(shared: &SharedState<'_>, thread: usize, strategy: &dyn Strategy, end: u64) {
     let worker = &shared.workers[thread];
-    let _scope = Collector::enter(shared.host.code_coverage());
-    let prefixes = PrefixCache::default();
+    let handles = RunHandles::with_new_cache().with_coverage(shared.host.code_coverage());
     while let Some(task) = shared.next_task(end) {
         shared.host.set_current_task(thread, Some(task));
-        let result = catch_internal(|| shared.run_task(worker, strategy, task, &prefixes));
+        let result = catch_internal(|| shared.run_task(worker, strategy, task, &handles));
         shared.host.set_current_task(thread, None);
         match result {
             Ok(Ok(())) => {}

@@ -13,6 +13,7 @@ use crate::log_patterns::LogPatterns;
 use failed::FailedAssertions;
 use reader::Reader;
 use record::{Assertion, Record};
+use squall::engine::class::FieldClass;
 use squall::engine::plan::Plan;
 use squall::engine::run::Outcome;
 use squall::engine::scenario::protocol_info::{ASSERTIONS, PropertyKind};
@@ -261,7 +262,7 @@ impl Assertions {
     pub(crate) fn view(&self, node: NodeId, view: &mut View) {
         if let Some(node) = self.nodes.borrow().get(&node) {
             for id in &node.violated {
-                view.field("violated", id);
+                view.classified_field("violated", FieldClass::Violated, id);
             }
             node.reached.iter().for_each(|id| view.reached(id));
         }

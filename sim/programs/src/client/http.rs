@@ -3,7 +3,9 @@
 use super::{BuiltInClient, Outcome};
 use crate::http1::{Decoder, Part};
 use crate::server::{Answer, Operation};
+use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 use squall::prelude::{KvAnswer, KvOp};
+use std::io::Read;
 
 pub(super) struct Http;
 
@@ -52,6 +54,25 @@ pub(crate) struct Response {
     /// The length of the whole response in bytes, including headers and chunk framing.
     pub(crate) length: usize,
     pub(crate) is_persistent: bool,
+    is_compressed: bool,
+}
+
+impl Response {
+    /// Decodes a body in gzip or deflate, which a server may choose unless the request forbids it
+    /// (RFC 9110, section 12.5.3).
+    pub(crate) fn decompress(self) -> Result<Response, ParseError> {
+        const MAX_SIZE: usize = 64 << 20;
+        let reader: &mut dyn Read = match &self.body[..] {
+            bytes if bytes.is_empty() || !self.is_compressed => return Ok(self),
+            bytes @ [0x1f, 0x8b, ..] => &mut MultiGzDecoder::new(bytes),
+            bytes => &mut ZlibDecoder::new(bytes),
+        };
+        let mut body = Vec::new();
+        match reader.take(MAX_SIZE as u64 + 1).read_to_end(&mut body) {
+            Ok(..=MAX_SIZE) => Ok(Response { body, is_compressed: false, ..self }),
+            _ => Err(ParseError::Malformed("a body that decompresses to at most 64 MiB")),
+        }
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -102,6 +123,7 @@ pub(crate) fn parse(received: &[u8], is_closed: bool) -> Result<Response, ParseE
         match decoder.next(&mut rest).map_err(ParseError::Malformed)? {
             Some(Part::Head(head)) => {
                 (response.status, response.is_persistent) = (head.status, head.is_persistent);
+                response.is_compressed = head.is_compressed;
             }
             Some(Part::Body(bytes)) => response.body.extend_from_slice(bytes),
             None if !(is_closed && decoder.ends_at_close()) => return Err(ParseError::Incomplete),

@@ -16,24 +16,12 @@ const DEPTH_MAX: u32 = 32;
 
 const EXPECTED: &str = "the reply that Redis gives to this command";
 
-/// Lower-case substrings of errors after which a command may still take effect. A proxy or a
-/// replicated server returns such an error when it gives up waiting for the command.
-const INDEFINITE_ERRORS: [&str; 14] = [
-    "timeout",
-    "timed out",
-    "deadline",
-    "canceled",
-    "cancelled",
-    "connection reset",
-    "connection closed",
-    "connection lost",
-    "broken pipe",
-    "unexpected eof",
-    "upstream failure",
-    "leadership lost",
-    "unblocked",
-    "unknown outcome",
-];
+/// The error codes of a server that cannot serve the command now, although another server may.
+const UNAVAILABLE: [&str; 6] =
+    ["CLUSTERDOWN", "LOADING", "MASTERDOWN", "NOREPLICAS", "READONLY", "TRYAGAIN"];
+/// The other error codes with which Redis rejects a command before it has any effect.
+const REFUSALS: [&str; 9] =
+    ["ASK", "BUSY", "CROSSSLOT", "MISCONF", "MOVED", "NOAUTH", "NOPERM", "OOM", "WRONGTYPE"];
 
 pub(super) struct Redis;
 
@@ -75,40 +63,33 @@ impl BuiltInClient for Redis {
     }
 
     fn decode(&self, received: &[u8], operation: &Operation) -> Option<(usize, Outcome)> {
-        let end = received.windows(2).position(|pair| pair == b"\r\n")?;
-        let line = std::str::from_utf8(&received[..end]).unwrap_or_default();
-        let (kind, rest) = line.split_at_checked(1).unwrap_or_default();
-        let (length, payload) = match (kind, rest.parse::<i64>()) {
-            ("$", Ok(length @ 0..)) => {
-                let (start, length) = (end + 2, length as usize);
-                let value = received.get(start..start + length + 2)?;
-                (start + length + 2, Some(std::str::from_utf8(&value[..length]).unwrap_or("")))
-            }
-            ("$", Ok(-1)) => (end + 2, None),
-            _ => (end + 2, Some(rest)),
+        let mut rest = received;
+        let outcome = match parse_reply(&mut rest, 0) {
+            Ok(Ok(value)) => interpret(operation, received[0], &value),
+            Ok(Err(error)) => classify_error(&error),
+            Err(ParseError::Incomplete) => return None,
+            Err(ParseError::Malformed(_)) => Outcome::Malformed(EXPECTED),
         };
-        let outcome = match (operation, kind) {
-            (_, "-") => classify_error(rest),
-            (Operation::Key(KvOp::Read { .. }), "$") => match payload.map(str::parse) {
-                None => Outcome::Done(Answer::Key(KvAnswer::Value(None))),
-                Some(Ok(value)) => Outcome::Done(Answer::Key(KvAnswer::Value(Some(value)))),
-                Some(Err(_)) => Outcome::Malformed("a whole number from 0, or nil"),
-            },
-            (_, ":") if rest != "0" && rest != "1" => Outcome::Malformed(EXPECTED),
-            (Operation::Key(KvOp::Write { .. }), "+") => {
-                Outcome::Done(Answer::Key(KvAnswer::Written))
-            }
-            (Operation::Key(KvOp::Cas { .. }), ":") => {
-                Outcome::Done(Answer::Key(KvAnswer::Swapped(rest == "1")))
-            }
-            (Operation::Set(SetOp::Add(_)), ":") => {
-                Outcome::Done(Answer::Set(SetAnswer::Was(rest == "0")))
-            }
-            (Operation::Set(_), ":") => Outcome::Done(Answer::Set(SetAnswer::Was(rest == "1"))),
-            _ => Outcome::Malformed(EXPECTED),
-        };
-        Some((length, outcome))
+        Some((received.len() - rest.len(), outcome))
     }
+}
+
+/// Interprets a reply that is not an error. `kind` is its first byte, which gives its RESP type.
+fn interpret(operation: &Operation, kind: u8, value: &Value) -> Outcome {
+    Outcome::Done(match (operation, kind) {
+        (Operation::Key(KvOp::Read { .. }), b'$') => {
+            let Ok(value) = value.as_str().map(str::parse).transpose() else {
+                return Outcome::Malformed("a whole number from 0, or nil");
+            };
+            Answer::Key(KvAnswer::Value(value))
+        }
+        (_, b':') if value != 0 && value != 1 => return Outcome::Malformed(EXPECTED),
+        (Operation::Key(KvOp::Write { .. }), b'+') => Answer::Key(KvAnswer::Written),
+        (Operation::Key(KvOp::Cas { .. }), b':') => Answer::Key(KvAnswer::Swapped(value == 1)),
+        (Operation::Set(SetOp::Add(_)), b':') => Answer::Set(SetAnswer::Was(value == 0)),
+        (Operation::Set(_), b':') => Answer::Set(SetAnswer::Was(value == 1)),
+        _ => return Outcome::Malformed(EXPECTED),
+    })
 }
 
 pub(crate) fn encode_command(words: &[String]) -> Vec<u8> {
@@ -149,15 +130,15 @@ pub(crate) fn parse_reply(
     }))
 }
 
-/// Classifies a Redis error reply. An error from a server that is a replica, still loading or
-/// temporarily unavailable allows a retry on another server.
+/// Classifies an error reply by its code. The generic code `ERR` promises nothing, because a proxy
+/// or a replicated server also returns it when it gives up waiting for the command.
 pub(crate) fn classify_error(error: &str) -> Outcome {
-    let retryable = ["READONLY", "LOADING", "MASTERDOWN", "CLUSTERDOWN", "NOREPLICAS", "TRYAGAIN"];
-    let text = error.to_ascii_lowercase();
     match error.split(' ').next() {
-        Some(code) if retryable.contains(&code) => Outcome::RetryElsewhere,
-        _ if INDEFINITE_ERRORS.iter().any(|part| text.contains(part)) => Outcome::Unknown,
-        _ => Outcome::Refused,
+        Some(code) if UNAVAILABLE.contains(&code) => Outcome::RetryElsewhere,
+        Some(code) if REFUSALS.contains(&code) => Outcome::Refused,
+        // Redis has no code of its own for a command that it lacks.
+        _ if error.starts_with("ERR unknown command") => Outcome::Refused,
+        _ => Outcome::Unknown,
     }
 }
 
@@ -167,14 +148,15 @@ mod tests {
     use squall::prelude::Key;
 
     #[test]
-    fn errors_about_timeouts_and_lost_connections_leave_the_outcome_unknown() {
+    fn only_documented_error_codes_are_refusals() {
         for (error, expected) in [
             ("ERR Connection timed out", Outcome::Unknown),
             ("TIMEOUT no reply from leader", Outcome::Unknown),
             ("ERR leadership lost while committing log", Outcome::Unknown),
             ("upstream failure", Outcome::Unknown),
-            ("ERR Connection refused", Outcome::Refused),
+            ("ERR outcome unknown", Outcome::Unknown),
             ("ERR unknown command 'SADD'", Outcome::Refused),
+            ("MOVED 3999 127.0.0.1:6381", Outcome::Refused),
             ("OOM command not allowed when used memory > 'maxmemory'.", Outcome::Refused),
         ] {
             assert_eq!(classify_error(error), expected, "{error}");
@@ -192,7 +174,7 @@ mod tests {
         let write = Operation::Key(KvOp::Write { key: Key(0), value: 1 });
         let readonly = b"-READONLY You can't write against a read only replica.\r\n";
         assert_eq!(Redis.decode(readonly, &write), Some((readonly.len(), Outcome::RetryElsewhere)));
-        assert_eq!(Redis.decode(b"-ERR no\r\n", &write), Some((9, Outcome::Refused)));
+        assert_eq!(Redis.decode(b"-ERR no\r\n", &write), Some((9, Outcome::Unknown)));
         for reply in [&b"$2\r\nab\r\n"[..], b"$x\r\n", b"+OK\r\n", b":7\r\n", b"\xff\r\n", b"\r\n"]
         {
             assert!(

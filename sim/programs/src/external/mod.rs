@@ -4,6 +4,7 @@
 //! port that Docker publishes. Each node's supervisor calls it around every tracer request.
 //! [`crate::health`] judges its results.
 
+mod attempt;
 mod request;
 mod route;
 
@@ -12,6 +13,7 @@ pub(crate) use route::{Origin, Route};
 
 use crate::config::{Config, initial_nodes_of, kind_of};
 use crate::host::Run;
+use attempt::{Context, Hop};
 use request::{Declared, Request};
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
@@ -37,6 +39,9 @@ pub(crate) fn recovery_limit(plan: &Plan) -> Option<Span> {
 #[derive(Default)]
 pub(crate) struct ExternalClient {
     routes: Vec<Route>,
+    config: Config,
+    /// The nodes that a redirect has given a new route, and that the prelude has yet to wake.
+    pub(crate) redirect_targets: Vec<NodeId>,
     /// Pairs of a sidecar and its service. Either may listen on a port that the service publishes.
     sidecars: Vec<(NodeId, NodeId)>,
     timeout: Span,
@@ -81,11 +86,18 @@ impl ExternalClient {
         ExternalClient {
             routes,
             sidecars,
+            config: config.clone(),
+            redirect_targets: Vec::new(),
             timeout: plan.checks.responds_within().unwrap_or(DEFAULT_TIMEOUT),
             recovery: recovery_limit(plan),
             planned_end: Time::ZERO + plan.scenario.duration,
             started_at: None,
         }
+    }
+
+    /// Keeps the routes from extending the run. A control lasts as long as the run that it repeats.
+    pub(crate) fn end_as_planned(&mut self) {
+        self.recovery = None;
     }
 
     pub(crate) fn has_routes(&self) -> bool {
@@ -150,27 +162,47 @@ impl ExternalClient {
     ) -> Vec<String> {
         let (mut notes, mut added, cluster) = (Vec::new(), Vec::new(), run.cluster());
         let is_overdue = self.is_discovery_overdue(cluster.elapsed());
+        let (config, now, timeout) = (&self.config, cluster.elapsed(), self.timeout);
+        let (cx, mut hops) = (Context { run, config, response, now, timeout }, Vec::new());
         self.routes.retain_mut(|route| {
             if route.node != node {
                 return true;
             }
-            let Some(ended) = route.observe(&cluster, response, self.timeout, inputs) else {
+            let Some(mut ended) = route.observe(&cx, inputs) else {
                 return true;
             };
             if !route.identify(&ended, is_overdue, &mut added) {
                 return false;
             }
+            if route.origin != Origin::Redirect && !route.has_worked() && cluster.is_in_prelude() {
+                hops.extend(ended.elsewhere.take());
+            }
             notes.extend(route.record(&cluster, ended));
             let faults_end = cluster.quiet_since();
-            let has_failed = |limit| route.find_lasting_outage(faults_end, limit).is_some();
-            if route.is_final_request(self.planned_end)
-                && (route.has_recovered(faults_end) || self.recovery.is_some_and(has_failed))
-            {
+            let has_verdict = |limit| {
+                if run.compares_recovery {
+                    return route.has_verdict(faults_end, self.planned_end.max(faults_end + limit));
+                }
+                route.has_recovered(faults_end)
+                    || route.find_lasting_outage(faults_end, limit).is_some()
+            };
+            if route.is_final_request(self.planned_end) && self.recovery.is_some_and(has_verdict) {
                 route.judged = Some(faults_end);
             }
             true
         });
         self.routes.extend(added);
+        // A route's sockets are on one node, so a redirect to another becomes a route of its own.
+        for Hop { node, port, request } in hops {
+            if self
+                .routes
+                .iter()
+                .all(|it| (it.node, it.port, &it.request) != (node, port, &request))
+            {
+                self.routes.push(Route::new(node, port, request, Origin::Redirect));
+                self.redirect_targets.push(node);
+            }
+        }
         notes
     }
 

@@ -1,6 +1,7 @@
 //! What the external client sends: parses `checks.requests`, and encodes requests.
 
 use crate::config::{Config, Program, select_nodes};
+use crate::redirect::{LOCAL_HOSTS, Redirect, split_url};
 use crate::validate::{InvalidSetting, invalid};
 use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::scenario::{Roster, Scenario};
@@ -8,7 +9,6 @@ use squall::prelude::NodeId;
 
 const EXPECTED: &str = "expected `METHOD SERVICE:PORT/PATH BODY`, such as `GET web:8080/orders`";
 const HEALTH_METHOD: &str = "/grpc.health.v1.Health/Check";
-const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "0.0.0.0"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Request {
@@ -25,6 +25,18 @@ pub(super) enum Request {
 impl Request {
     pub(super) fn get(target: &str) -> Request {
         Request::Http { method: "GET".to_string(), target: target.to_string(), body: String::new() }
+    }
+
+    /// Returns the request that follows a redirect of this one.
+    pub(super) fn redirected(&self, redirect: &Redirect) -> Request {
+        match self {
+            Request::Http { method, body, .. } if redirect.keeps_method => Request::Http {
+                method: method.clone(),
+                target: redirect.target.clone(),
+                body: body.clone(),
+            },
+            _ => Request::get(&redirect.target),
+        }
     }
 
     /// Returns the method and the target, for messages.
@@ -85,15 +97,6 @@ fn encode_health_check(host: &str) -> Vec<u8> {
     bytes
 }
 
-/// Splits a URL, whose scheme and port are optional, into host, port and target.
-fn split_url(url: &str) -> Option<(&str, u16, String)> {
-    let url = url.strip_prefix("http://").unwrap_or(url);
-    let (authority, target) = url.split_at(url.find(['/', '?']).unwrap_or(url.len()));
-    let (host, port) = authority.split_once(':').unwrap_or((authority, "80"));
-    let port = port.parse().ok().filter(|port| *port > 0)?;
-    Some((host, port, format!("/{}", target.strip_prefix('/').unwrap_or(target))))
-}
-
 /// Returns the readiness probe's (port, path) pairs whose port is in `ports`. Omits the path `/`.
 pub(super) fn find_health_paths(program: &Program) -> Vec<(u16, String)> {
     let Some(ready) = &program.ready else { return Vec::new() };
@@ -104,6 +107,16 @@ pub(super) fn find_health_paths(program: &Program) -> Vec<(u16, String)> {
     paths.extend(ready.port.zip(ready.http.clone()));
     paths.retain(|(port, path)| path != "/" && program.ports.iter().any(|it| it.get() == *port));
     paths
+}
+
+pub(super) fn resolve_host(host: &str, config: &Config, roster: &Roster) -> Vec<NodeId> {
+    let mut nodes = select_nodes(host, roster);
+    for (kind, program) in &config.programs {
+        if program.aliases.iter().any(|alias| alias == host) {
+            nodes.extend(select_nodes(kind, roster));
+        }
+    }
+    nodes
 }
 
 /// An entry of `checks.requests`.
@@ -125,12 +138,7 @@ impl Declared {
         if !method.bytes().all(|it| it.is_ascii_uppercase()) || host.is_empty() {
             return Err(EXPECTED.to_string());
         }
-        let mut nodes = select_nodes(host, roster);
-        for (kind, program) in &config.programs {
-            if program.aliases.iter().any(|alias| alias == host) {
-                nodes.extend(select_nodes(kind, roster));
-            }
-        }
+        let nodes = resolve_host(host, config, roster);
         if nodes.is_empty() {
             let kinds = Vec::from_iter(roster.kinds()).join(", ");
             return Err(format!("`{}` is neither a node nor one of {kinds}", host.escape_debug()));

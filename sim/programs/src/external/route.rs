@@ -1,27 +1,22 @@
 //! A route: one request that is sent to one node repeatedly, each time on a new connection. The
 //! attempts never overlap.
 
+use super::attempt::{Attempt, Context, Ended, Hop, REFUSED};
 use super::request::Request;
-use crate::address::{PROBE_ADDRESS, probe_id};
+use crate::health::{Round, TRIES, Try};
 use crate::host::{ClusterProgress, Run};
-use crate::requests::{Connection, Sample, Side, Status};
+use crate::requests::{Sample, Status};
 use squall::prelude::*;
-use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response, TapEnd};
+use squall_tracer::ipc::Input;
 use std::ops::Range;
 
 const REQUEST_INTERVAL: Span = Span::millis(500);
 /// The interval between bare connections. It is long, because some servers fork and log on every
 /// connection.
 const CONNECT_INTERVAL: Span = Span::secs(2);
-/// How many consecutive successes end an outage. A single success could hide a broken replica
-/// behind a proxy.
+/// The fewest requests after the faults that give a verdict. A single success could hide a broken
+/// replica behind a proxy.
 const RECOVERY_REQUESTS: usize = 10;
-/// How many bytes at the start of a response are kept.
-const PREFIX_SIZE: usize = 1024;
-/// A gRPC message with the `HealthCheckResponse` whose status is `NOT_SERVING`.
-const NOT_SERVING: &[u8] = &[0, 0, 0, 0, 2, 8, 2];
-const REFUSED: &str = "connection refused";
-
 /// The reason why the external client has a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
@@ -32,22 +27,8 @@ pub(crate) enum Origin {
     Port,
     /// A gRPC health check on a port that has answered `GET /` with an error.
     SecondProtocol,
-}
-
-struct Attempt {
-    id: ClientId,
-    sent: Span,
-    connection: Connection,
-    prefix: Vec<u8>,
-}
-
-/// The result of a request.
-pub(super) struct Ended {
-    sent: Span,
-    status: Status,
-    prefix: Vec<u8>,
-    is_established: bool,
-    is_timeout: bool,
+    /// The target of a redirect from another node.
+    Redirect,
 }
 
 pub(crate) struct Route {
@@ -60,6 +41,8 @@ pub(crate) struct Route {
     /// When the next request is due, measured from the first boot. `None` means immediately.
     due: Option<Span>,
     attempt: Option<Attempt>,
+    /// Whether responses never end. This is known once a request has succeeded.
+    is_stream: Option<bool>,
     /// The results of the requests. When the route first works, earlier results are discarded.
     pub(crate) samples: Vec<Sample>,
     /// The event at which each of `samples` ended.
@@ -70,9 +53,22 @@ pub(crate) struct Route {
 
 impl Route {
     pub(super) fn new(node: NodeId, port: u16, request: Request, origin: Origin) -> Route {
-        let is_identified = matches!(origin, Origin::Declared | Origin::HealthCheck);
-        let (due, attempt, samples, events, judged) = Default::default();
-        Route { node, port, origin, request, is_identified, due, attempt, samples, events, judged }
+        let is_identified =
+            matches!(origin, Origin::Declared | Origin::HealthCheck | Origin::Redirect);
+        let (due, attempt, is_stream, samples, events, judged) = Default::default();
+        Route {
+            node,
+            port,
+            origin,
+            request,
+            is_identified,
+            due,
+            attempt,
+            is_stream,
+            samples,
+            events,
+            judged,
+        }
     }
 
     /// Returns the route without its server, such as `GET /`.
@@ -123,59 +119,15 @@ impl Route {
         if self.attempt.is_some() || now < sent {
             return;
         }
-        let (id, port) = (probe_id(run.next_job_id()), self.port);
-        let (mut connection, bytes) = (Connection::default(), self.request.encode(port));
-        connection.feed(Side::Client, &bytes, Time::ZERO);
-        inputs.push(Input::Client(id, ClientAction::Connect { from: PROBE_ADDRESS, port }));
-        if !bytes.is_empty() {
-            inputs.push(Input::Client(id, ClientAction::Send(bytes)));
-        }
-        self.attempt = Some(Attempt { id, sent, connection, prefix: Vec::new() });
+        let hop = Hop { node: self.node, port: self.port, request: self.request.clone() };
+        self.attempt = Some(Attempt::start(hop, sent, run, inputs));
     }
 
-    /// Returns the result of the running request if it has ended, and then closes its connection.
-    pub(super) fn observe(
-        &mut self,
-        cluster: &ClusterProgress,
-        response: &Response,
-        timeout: Span,
-        inputs: &mut Vec<Input>,
-    ) -> Option<Ended> {
-        let Attempt { id, sent, connection, prefix } = self.attempt.as_mut()?;
-        let mut is_closed = false;
-        for (_, event) in response.clients.iter().filter(|(other, _)| other == id) {
-            match event {
-                ClientEvent::Connected => connection.is_established = true,
-                ClientEvent::Data(bytes) => {
-                    prefix.extend(bytes.iter().take(PREFIX_SIZE - prefix.len()));
-                    connection.feed(Side::Server, bytes, Time::ZERO);
-                }
-                ClientEvent::Closed => is_closed = true,
-                _ => {}
-            }
-        }
-        if is_closed {
-            connection.close(TapEnd::ServerClosed, Time::ZERO);
-        }
-        let is_timeout = *sent + timeout <= cluster.elapsed();
-        let status = match connection.ended.first() {
-            _ if is_closed && !connection.is_established => Status::Failed(REFUSED.to_string()),
-            _ if is_timeout => Status::Failed(format!("no response within {timeout}")),
-            _ if self.request == Request::Connect && response.accepted.contains(id) => {
-                Status::Succeeded
-            }
-            Some(ended) if self.request == Request::GrpcHealth => {
-                health_status(&ended.status, prefix)
-            }
-            Some(ended) => ended.status.clone(),
-            None if is_closed => Status::Failed("connection closed".to_string()),
-            None => return None,
-        };
-        let Attempt { id, sent, connection, prefix } = self.attempt.take()?;
-        if !is_closed {
-            inputs.push(Input::Client(id, ClientAction::Close));
-        }
-        Some(Ended { sent, status, prefix, is_established: connection.is_established, is_timeout })
+    /// Returns the result of the running request if it has ended.
+    pub(super) fn observe(&mut self, cx: &Context<'_>, inputs: &mut Vec<Input>) -> Option<Ended> {
+        let ended = self.attempt.as_mut()?.observe(cx, &mut self.is_stream, inputs)?;
+        self.attempt = None;
+        Some(ended)
     }
 
     /// Detects the port's protocol from a result. Returns false if this route uses the wrong
@@ -236,6 +188,7 @@ impl Route {
             status,
             is_long_poll: false,
             is_named: false,
+            literal: None,
         });
         self.events.push(squall::current().map_or(EventId::BEGINNING, |it| it.event));
     }
@@ -256,12 +209,39 @@ impl Route {
         self.samples.last().and_then(|it| it.ended).is_some_and(|at| end <= at + self.interval())
     }
 
+    pub(crate) fn has_succeeded(&self) -> bool {
+        self.is_stream.is_some()
+    }
+
+    /// Returns the requests that were sent from `start` on. If the route has never had more than a
+    /// client error, as with `GET /` on an API, that response is what it must give again.
+    pub(crate) fn tries_since(&self, start: Time) -> Vec<Try> {
+        let to_try = |(sample, event): (&Sample, &EventId)| {
+            let error = if self.has_succeeded() { sample.error() } else { sample.failure() };
+            let (sent, ended) = (sample.sent, sample.ended.unwrap_or(sample.sent));
+            Try { sent, ended, event: *event, error: error.map(String::from) }
+        };
+        self.samples.iter().zip(&self.events).filter(|it| start <= it.0.sent).map(to_try).collect()
+    }
+
+    /// Returns true if the route needs no more requests: it has only succeeded since the faults, or
+    /// for a whole round, or it has completed the round that begins at `last_round`.
+    pub(super) fn has_verdict(&self, faults_end: Time, last_round: Time) -> bool {
+        let tries = self.tries_since(faults_end);
+        let streak = tries.iter().rev().take_while(|it| it.error.is_none()).count();
+        let needs_round = streak < tries.len() && !self.is_bare_connection();
+        streak >= if needs_round { TRIES } else { self.recovery_requests() }
+            || Round::first_of(&self.tries_since(last_round)).is_some()
+    }
+
+    /// The rule for the end of an outage in plans from before release 0.1.5.
     pub(super) fn has_recovered(&self, faults_end: Time) -> bool {
         let is_good = |it: &&Sample| faults_end <= it.sent && it.failure().is_none();
         self.samples.iter().rev().take_while(is_good).count() >= self.recovery_requests()
     }
 
     /// Returns the sample indices of the first outage that lasts for `limit` after the faults end.
+    /// Only plans from before release 0.1.5 use this.
     pub(crate) fn find_lasting_outage(
         &self,
         faults_end: Time,
@@ -280,18 +260,5 @@ impl Route {
             }
         }
         None
-    }
-}
-
-/// Returns a gRPC health check's status. `UNIMPLEMENTED` is no failure, since the server responded.
-fn health_status(call: &Status, received: &[u8]) -> Status {
-    match call {
-        Status::Failed(error) if error.starts_with("gRPC UNIMPLEMENTED") => {
-            Status::Rejected(error.clone())
-        }
-        Status::Succeeded if received.windows(NOT_SERVING.len()).any(|it| it == NOT_SERVING) => {
-            Status::Failed("NOT_SERVING".to_string())
-        }
-        other => other.clone(),
     }
 }

@@ -1,7 +1,7 @@
 //! Judges and summarises the routes of the external client.
 
 use super::suspects::{Suspect, Topic};
-use super::{LateFailure, Moment, Timeline, replicas_of};
+use super::{LateFailure, Moment, Round, Timeline, replicas_of};
 use crate::config::{Config, kind_of};
 use crate::external::{Origin, Route, short_name};
 use crate::host::Run;
@@ -61,14 +61,14 @@ impl<'a> Availability<'a> {
         self.routes.iter().filter(|it| !it.samples.is_empty()).map(summarize).collect()
     }
 
-    /// Measures a route's outages. Each lasts from a failed request until the next one that works.
+    /// Measures a route's outages. Each lasts until the next request that succeeds.
     fn measure(&self, route: &Route) -> RouteAvailability {
         let (samples, mut first) = (&route.samples, 0);
         let (name, observed) = (self.name(route), self.end.since(samples[0].sent));
         let mut result = RouteAvailability { name, observed, ..RouteAvailability::default() };
-        for alike in samples.chunk_by(|a, b| a.failure().is_some() == b.failure().is_some()) {
+        for alike in samples.chunk_by(|a, b| a.has_succeeded() == b.has_succeeded()) {
             let (start, next) = (alike[0].sent, first + alike.len());
-            if alike[0].failure().is_some() {
+            if !alike[0].has_succeeded() {
                 let length = samples.get(next).map_or(self.end, |it| it.sent).since(start);
                 let fault = self.preceding_fault(route, first).map(|it| self.describe(it));
                 result.unavailable += length;
@@ -138,7 +138,7 @@ impl<'a> Availability<'a> {
         limit: Span,
     ) -> Vec<Suspect> {
         let (roster, mut suspects) = (&self.run.roster, Vec::new());
-        let outage_of = |it: &Route| it.find_lasting_outage(timeline.faults_end, limit);
+        let outage_of = |it: &Route| self.find_outage(it, timeline, limit);
         for route in self.checked_routes() {
             let Some(outage) = outage_of(route) else { continue };
             let replicas = replicas_of(route.node, config, roster);
@@ -155,6 +155,28 @@ impl<'a> Availability<'a> {
         suspects
     }
 
+    /// Returns the sample indices of an outage, with the round that shows it. One round begins at
+    /// `limit` after the faults. If the calm is longer than that, another begins at its end.
+    fn find_outage(
+        &self,
+        route: &Route,
+        times: &Timeline,
+        limit: Span,
+    ) -> Option<(Range<usize>, Option<Round>)> {
+        if !self.run.compares_recovery {
+            return Some((route.find_lasting_outage(times.faults_end, limit)?, None));
+        }
+        let deadline = route.judged? + limit;
+        [deadline, deadline.max(Time::ZERO + self.plan.scenario.duration)].iter().find_map(
+            |start| {
+                let tries = route.tries_since(*start);
+                let round = Round::first_of(&tries).filter(|it| it.is_suspicious())?;
+                let first = route.samples.len() - tries.len();
+                Some((first..first + round.tries(), Some(round)))
+            },
+        )
+    }
+
     fn checked_routes(&self) -> impl Iterator<Item = &Route> {
         self.routes.iter().filter(|it| it.has_worked() && !self.run.cluster().is_lost(it.node))
     }
@@ -162,64 +184,67 @@ impl<'a> Availability<'a> {
     fn report(
         &self,
         route: &Route,
-        outage: Range<usize>,
+        (outage, round): (Range<usize>, Option<Round>),
         times: &Timeline,
         limit: Span,
     ) -> Suspect {
-        let (roster, samples) = (&self.run.roster, &route.samples[..outage.end]);
-        let last = &samples[outage.end - 1];
-        let unbroken = samples.iter().rposition(|it| it.failure().is_none()).map_or(0, |it| it + 1);
-        let is_partial = last.sent < samples[unbroken].sent + limit;
-        let first = if is_partial { outage.start } else { unbroken };
-        let error = last.failure().unwrap_or_default();
+        let (roster, name) = (&self.run.roster, self.name(route));
+        let tries = &route.tries_since(Time::ZERO)[..outage.end];
+        let unbroken = tries.iter().rposition(|it| it.error.is_none()).map_or(0, |it| it + 1);
+        let is_partial = match round {
+            Some(round) => round.successes() > 0,
+            None => tries[outage.end - 1].sent < tries[unbroken].sent + limit,
+        };
+        let failed: Vec<usize> = outage.clone().filter(|it| tries[*it].error.is_some()).collect();
+        let first = if is_partial { failed[0] } else { unbroken };
+        let error = tries.iter().rev().find_map(|it| it.error.as_deref()).unwrap_or_default();
         let problem = if is_partial {
-            let failed = samples[first..].iter().filter_map(Sample::failure).count();
-            format!("has failed {failed} of {} times ({error})", outage.len())
+            format!("has failed {} of {} times ({error})", failed.len(), outage.len())
         } else if is_http_status(error) {
             format!("has returned {error}")
         } else {
             format!("has failed ({error})")
         };
-        let stale = self.table.downstream_of(route.node).into_iter().find_map(|node| {
-            let stale = self.run.health().requests.stale_addresses.get(&node).copied();
+        let summary = format!("`{name}` {problem} since {}", format_seconds(tries[first].sent));
+        let downstream = self.table.downstream_of(route.node);
+        let stale = downstream.iter().find_map(|node| {
+            let stale = self.run.health().requests.stale_addresses.get(node).copied();
             stale.filter(|it| times.faults_end + limit / 2 <= it.used_at)
         });
-        let moved = self.faults.iter().find(|it| {
-            it.kind == "address"
-                && stale.is_some_and(|stale| roster.find(&it.whom) == Some(stale.owner))
-                && (is_partial || it.until >= Some(samples[first - 1].sent))
-        });
-        let fault = moved.or_else(|| self.preceding_fault(route, first));
-        let start = format_seconds(samples[first].sent);
-        let (name, since) = (self.name(route), fault.map_or(start.clone(), |it| self.describe(it)));
-        let mut sentence = format!("`{name}` {problem} since {since}");
+        let mut sentence = summary.clone();
         if let Some(stale) = stale {
             let [client, owner] = [stale.client, stale.owner].map(|it| short_name(it, roster));
             sentence += &format!("; {client} still connects to the old address of {owner}");
         }
-        // Also report a later fault that silently dropped connections, since they stay broken after
-        // the storm.
+        let mut failure = PropertyFailure::new("outage", sentence + &times.describe_limit(limit));
+        // The excerpt shows the fault before the outage, and a later one that dropped connections,
+        // since those stay broken after the storm.
+        let moved = self.faults.iter().find(|it| {
+            it.kind == "address"
+                && stale.is_some_and(|stale| roster.find(&it.whom) == Some(stale.owner))
+                && (is_partial || it.until >= Some(tries[first.saturating_sub(1)].sent))
+        });
+        let fault = moved.or_else(|| self.preceding_fault(route, first));
         let is_later =
             |it: &Injection| stale.is_none() && fault.is_some_and(|first| first.at < it.at);
         let later = self.faults_of(route).rfind(|it| is_later(it) && self.is_silent_drop(it));
-        sentence.extend(later.map(|it| format!("; later, {}", self.describe(it))));
-        sentence += &format!(
-            "; the faults ended at {}, and `checks.recovers_within` is {limit}",
-            format_seconds(times.faults_end)
-        );
-        let mut failure = PropertyFailure::new("outage", sentence);
         failure.witnesses.extend(fault.into_iter().chain(later).map(|it| it.event));
         // Use a change of result as the witness, because the trace has a note at each change.
-        let change = (first..outage.end).rfind(|it| samples[it - 1].status != samples[*it].status);
+        let change = (first.max(1)..outage.end).rfind(|it| tries[it - 1].error != tries[*it].error);
         failure
             .witnesses
-            .push(route.events[if is_partial { first } else { change.unwrap_or(first) }]);
+            .push(tries[if is_partial { first } else { change.unwrap_or(first) }].event);
+        let topic = match round {
+            Some(round) => {
+                Topic::Request(name, round, tries[outage.start].sent..tries[outage.end - 1].ended)
+            }
+            None if is_partial => Topic::FlawlessRoute(name),
+            None => Topic::Route(name),
+        };
         let cause = route.name(kind_of(route.node, roster));
-        Suspect {
-            summary: format!("`{name}` {problem} since {start}"),
-            topic: if is_partial { Topic::FlawlessRoute(name) } else { Topic::Route(name) },
-            failure: LateFailure { property: "serves", cause, failure },
-        }
+        let services = downstream.iter().map(|it| kind_of(*it, roster).to_string()).collect();
+        let failure = LateFailure { property: "serves", cause, failure };
+        Suspect { services, ..Suspect::new(topic, failure, summary) }
     }
 
     /// Returns the checks that the routes passed. Only a fault-free control run uses the result.
@@ -300,9 +325,9 @@ fn is_required(route: &Route) -> bool {
     route.origin == Origin::Declared || !route.has_worked() && errors.any(is_http_status)
 }
 
-/// Returns true if `error` is a 5xx status line, and not the description of a connection failure.
+/// Returns true if `error` is a status line, and not the description of a connection failure.
 fn is_http_status(error: &str) -> bool {
-    error.starts_with('5')
+    error.starts_with(['4', '5'])
 }
 
 fn has_succeeded(route: &Route) -> bool {

@@ -1,29 +1,34 @@
 //! Judges the programs of a finished run, by four rules:
 //!
 //! 1. Facts fail: [`crate::process`] supervises the programs, and [`listeners`] probes their ports.
-//! 2. Declarations fail: [`availability`], [`recovery`] and [`panics`].
-//! 3. Everything else is data: [`crate::requests`], [`exits`] and [`repeats`].
-//! 4. A run that tested nothing says so: [`vacuity`].
+//! 2. Declarations fail: [`tries`], [`recovery`] and [`panics`].
+//! 3. Everything else is data: [`crate::requests`], [`links`], [`exits`] and [`repeats`].
+//! 4. A run that tested nothing says so: [`vacuity`] and [`reach`].
 
 mod availability;
 mod exits;
+mod links;
 mod listeners;
 mod network;
 mod outages;
 mod panics;
 mod probes;
+mod reach;
 mod recovery;
 mod redirected;
 mod repeats;
 mod suspects;
 mod timeline;
 mod tracebacks;
+mod tries;
 mod vacuity;
 
 pub(crate) use exits::UnexpectedExit;
+pub(crate) use links::Links;
 pub(crate) use panics::Origin;
 pub(crate) use recovery::{Demand, ResponseLimits};
-pub(crate) use suspects::{Findings, Topic};
+pub(crate) use suspects::{Findings, Suspect, Topic};
+pub(crate) use tries::{Comparison, Round, TRIES, Try};
 
 use crate::assertions::FirstFailure;
 use crate::config::{Config, kind_of};
@@ -49,7 +54,8 @@ const MAX_WARNINGS: usize = 3;
 const AVAILABILITY: [&str; 6] =
     ["progress", "serves", "final-reads", "runs", "drivers", "final-checks"];
 
-const SYMPTOMS_OF_VACUITY: [Waiver; 5] = [
+const SYMPTOMS_OF_VACUITY: [Waiver; 6] = [
+    Waiver::UnreachedServices,
     Waiver::NoSuccessfulRequests,
     Waiver::DriverInterrupted,
     Waiver::RecoveryUnchecked,
@@ -78,18 +84,19 @@ pub(crate) struct Health {
 /// A violation that is found after the engine's run has ended.
 pub(crate) struct LateFailure {
     pub(crate) property: &'static str,
-    /// The text by which sweeps group failures.
+    /// The text by which sweeps group failures. If it is empty, they group by signature.
     pub(crate) cause: String,
     pub(crate) failure: PropertyFailure,
 }
 
 impl LateFailure {
-    fn apply(self, outcome: &mut Outcome) {
+    pub(crate) fn apply(self, outcome: &mut Outcome) {
         let (first, witnesses) = (FirstFailure::default(), self.failure.witnesses.clone());
         first.record(&self.cause, self.failure);
         first.update_outcome(self.property, outcome);
         if let Ending::Violated(violation) = &mut outcome.ending {
             (violation.witnesses, outcome.detected_late) = (witnesses, true);
+            outcome.cause.take_if(|cause| cause.is_empty());
         }
     }
 }
@@ -160,24 +167,13 @@ pub(crate) fn update_outcome(
     let (timeline, roster) = (Timeline::new(run, config, outcome), &run.roster);
     let table = run.health().requests.finish();
     let external = Availability::new(run, plan, &table, outcome);
-    let requests = [external.stats(), table.stats(roster)].concat();
-    let ended_processes = run.health().exits.list(roster);
-    let repeated_lines = run.health().repeats.list(roster);
-    outcome.stats.set_client_errors(&run.health().client_errors);
-    let templates = std::mem::take(&mut run.health().templates);
-    outcome.stats.set_observations(&Observations {
-        requests,
-        ended_processes,
-        repeated_lines,
-        has_more_templates: templates.is_full(),
-        templates: templates.0,
-        routes_before_faults: table.routes_before(&outcome.strikes),
-        ..Observations::default()
-    });
+    let services = reach::list(run, config, &external.routes);
+    store_observations(run, &table, &external, &services, outcome);
     // Collect panics before the epilogue. A later panic is reported with the exit that it causes.
     let panics = run.health().panics.warnings(roster);
     let mut warnings = Vec::new();
-    let (findings, unjudged) = Findings::collect(run, (plan, config), &external, &timeline);
+    let (mut findings, unjudged) =
+        Findings::collect(run, (plan, config), &table, &external, &timeline);
     if outcome.ending == Ending::Passed {
         let mut epilogue = Epilogue::new(run, outcome, tracker);
         let result = check_servers(&mut epilogue, plan, config, &table, &timeline);
@@ -197,6 +193,9 @@ pub(crate) fn update_outcome(
         let has_load =
             roster.client_count() > 0 || run.cluster().has_commands(CommandPurpose::Driver);
         warnings.extend(external.warning(config, has_load));
+        if run.compares_recovery {
+            warnings.extend(reach::warning(&services, &external.routes, has_load));
+        }
         if let Some(vacuous) = vacuity::warning(run, config, &table, &external, outcome)
             && !plan.checks.allows(&vacuous.reason)
         {
@@ -216,7 +215,36 @@ pub(crate) fn update_outcome(
         warnings.extend(health.exits.warnings(roster, &timeline));
     }
     outcome.oversights.extend(warnings);
-    if outcome.ending == Ending::Passed { findings } else { Findings::default() }
+    // An outage leaves many operations with unknown results, which a checker may give up on.
+    if !matches!(outcome.ending, Ending::Passed | Ending::Undecided(_)) {
+        (findings.suspects, findings.passed) = Default::default();
+    }
+    findings
+}
+
+fn store_observations(
+    run: &Run,
+    table: &Table,
+    external: &Availability<'_>,
+    services: &[(String, bool)],
+    outcome: &mut Outcome,
+) {
+    let roster = &run.roster;
+    let requests = [external.stats(), table.stats(roster)].concat();
+    let ended_processes = run.health().exits.list(roster);
+    let repeated_lines = run.health().repeats.list(roster);
+    outcome.stats.set_client_errors(&run.health().client_errors);
+    let templates = std::mem::take(&mut run.health().templates);
+    outcome.stats.set_observations(&Observations {
+        requests,
+        reached_services: services.to_vec(),
+        ended_processes,
+        repeated_lines,
+        has_more_templates: templates.is_full(),
+        templates: templates.0,
+        routes_before_faults: table.routes_before(&outcome.strikes),
+        ..Observations::default()
+    });
 }
 
 /// Checks the probes, ports and routes of a run that has passed so far. Returns their warnings.

@@ -31,6 +31,7 @@ enum Binding {
 pub(crate) struct Network {
     /// The nodes that have sent a packet to another node.
     pub(super) senders: VecSet<NodeId>,
+    pub(super) datagram_receivers: VecSet<NodeId>,
     /// The sidecars and their services, which reach each other on loopback.
     pub(super) shares_loopback: VecSet<NodeId>,
     bindings: VecMap<Port, Binding>,
@@ -61,7 +62,10 @@ impl Network {
                 {
                     (packet.destination().port(), true)
                 }
-                Input::Packet(packet @ Packet::Udp(_)) => (packet.destination().port(), false),
+                Input::Packet(packet @ Packet::Udp(_)) => {
+                    self.datagram_receivers.insert(node);
+                    (packet.destination().port(), false)
+                }
                 _ => continue,
             };
             let binding = self.bindings.get_mut(&Port { node, number, is_tcp });

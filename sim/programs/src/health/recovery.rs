@@ -8,7 +8,8 @@ use crate::host::{Epilogue, Run};
 use crate::requests::{Route, Sample, Source, Table};
 use squall::engine::plan::Plan;
 use squall::prelude::*;
-use squall::sorted::VecMap;
+use squall::sorted::{VecMap, VecSet};
+use std::ops::Range;
 
 const DEFAULT_RECOVERY: Span = Span::secs(30);
 
@@ -21,6 +22,8 @@ pub(crate) struct ResponseLimits {
 /// A route of one kind of server. Nodes of a kind are judged together, because clients fail over.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct RouteKey<'t> {
+    /// False for one literal path of a route that stands for several.
+    is_whole: bool,
     /// Whether the requests come from programs, rather than from drivers.
     is_internal: bool,
     kind: &'t str,
@@ -53,7 +56,18 @@ struct History<'t> {
     get: Option<&'t [u8]>,
 }
 
-impl History<'_> {
+impl<'t> History<'t> {
+    fn add(&mut self, attempt: Attempt, sample: &Sample, source: Source, get: Option<&'t [u8]>) {
+        if source == Source::FinalCheck && attempt.is_late {
+            return;
+        }
+        if sample.has_succeeded() && source != Source::FinalCheck {
+            self.first_success = Some(self.first_success.unwrap_or(sample.sent).min(sample.sent));
+            self.get = get.or(self.get);
+        }
+        self.attempts.push(attempt);
+    }
+
     fn since(&self, time: Time) -> &[Attempt] {
         &self.attempts[self.attempts.partition_point(|it| it.sent < time)..]
     }
@@ -92,7 +106,7 @@ impl ResponseLimits {
             all @ [.., last] if last.is_good() && !all.iter().any(|it| it.is_late) => Demand::None,
             _ => Demand::Recovery,
         };
-        let histories = self.histories(run, &health.requests.table, faults_end);
+        let histories = self.histories(run, &health.requests.table, faults_end..faults_end);
         histories.values().map(demand).max().unwrap_or_default()
     }
 
@@ -108,7 +122,8 @@ impl ResponseLimits {
         let after_faults = |span| timeline.first_fault.map_or(faults_end, |_| faults_end + span);
         let due = after_faults(self.recovers_within.unwrap_or(DEFAULT_RECOVERY));
         let mut unchecked = None;
-        let mut histories: Vec<_> = self.histories(run, table, timeline.end).into_iter().collect();
+        let mut histories: Vec<_> =
+            self.histories(run, table, faults_end..timeline.end).into_iter().collect();
         if histories.iter().all(|(key, _)| *key.route == Route::Connect) {
             unchecked =
                 Some("no request that it covers succeeded; squall does not decode TLS".to_string());
@@ -117,6 +132,9 @@ impl ResponseLimits {
         while let Some((key, mut history)) = histories.pop() {
             if !history.works_since(faults_end) {
                 self.repeat_get(epilogue, key, &mut history, due);
+            }
+            if !key.is_whole && history.since(faults_end).len() < 2 {
+                continue;
             }
             let has_stopped = !history.works_since(faults_end) && history.since(due).is_empty();
             let is_shortened = has_stopped && self.recovers_within.is_none();
@@ -133,6 +151,7 @@ impl ResponseLimits {
                 return Err(LateFailure { property: "serves", cause: key.to_string(), failure });
             }
             if timeline.first_fault.is_some()
+                && key.is_whole
                 && !history.since(faults_end).iter().any(Attempt::is_good)
             {
                 unchecked.get_or_insert(format!("{key} had too few requests after the faults"));
@@ -204,20 +223,26 @@ impl ResponseLimits {
     }
 
     /// Returns each route's history. An unanswered request counts if it was overdue at `end`.
+    /// A literal path has its own history while it fails after the faults, so that the other paths
+    /// of its route cannot hide that.
     fn histories<'t>(
         self,
         run: &'t Run,
         table: &'t Table,
-        end: Time,
+        Range { start: faults_end, end }: Range<Time>,
     ) -> VecMap<RouteKey<'t>, History<'t>> {
         let mut histories: VecMap<RouteKey<'t>, History<'t>> = VecMap::new();
+        let samples = table.rows.values().flat_map(|row| &row.samples);
+        let failures = samples.filter(|it| faults_end <= it.sent && it.failure().is_some());
+        let failing: VecSet<_> =
+            failures.filter_map(|it| Some(&it.literal.as_ref()?.route)).collect();
         for ((peers, route), row) in &table.rows {
             let Some(server) = peers.server.ok().filter(|it| !run.cluster().is_lost(*it)) else {
                 continue;
             };
             let (kind, is_internal) =
                 (kind_of(server, &run.roster), peers.source == Source::Program);
-            let key = RouteKey { is_internal, kind, port: peers.port, route };
+            let key = RouteKey { is_whole: true, is_internal, kind, port: peers.port, route };
             let counts = |sample: &&Sample| match peers.source {
                 Source::Driver => true,
                 Source::Program => sample.is_named || *route == Route::Connect,
@@ -227,33 +252,28 @@ impl ResponseLimits {
             };
             for sample in row.samples.iter().filter(counts) {
                 let Sample { sent, ended, .. } = *sample;
-                let mut add = |route, is_late: bool, failure: Option<&str>| {
-                    let history = histories.entry(RouteKey { route, ..key }).or_default();
-                    if peers.source == Source::FinalCheck && is_late {
-                        return;
-                    }
-                    if sample.has_succeeded() && peers.source != Source::FinalCheck {
-                        history.first_success =
-                            Some(history.first_success.unwrap_or(sent).min(sent));
-                        history.get = row.get.as_deref().or(history.get);
-                    }
-                    history.attempts.push(Attempt {
-                        sent,
-                        is_late,
-                        failure: failure.map(String::from),
-                    });
+                let mut add = |key, get: &'t Option<Vec<u8>>, is_late, failure: Option<&str>| {
+                    let attempt = Attempt { sent, is_late, failure: failure.map(String::from) };
+                    let history = histories.entry(key).or_default();
+                    history.add(attempt, sample, peers.source, get.as_deref());
                 };
                 let is_late = sent + self.responds_within < ended.unwrap_or(end);
                 if *route == Route::Connect {
-                    add(route, false, sample.failure());
+                    add(key, &row.get, false, sample.failure());
                 } else if sample.is_served || ended.is_some() && sample.failure().is_none() {
-                    add(&Route::Connect, false, None);
+                    add(RouteKey { route: &Route::Connect, ..key }, &row.get, false, None);
                 }
                 if matches!(route, Route::Named(_))
                     && !sample.is_long_poll
                     && (is_late || ended.is_some())
                 {
-                    add(route, is_late, sample.failure());
+                    add(key, &row.get, is_late, sample.failure());
+                    if let Some(it) =
+                        sample.literal.as_ref().filter(|it| failing.contains(&&it.route))
+                    {
+                        let path = RouteKey { is_whole: false, route: &it.route, ..key };
+                        add(path, &it.get, is_late, sample.failure());
+                    }
                 }
             }
         }
@@ -262,6 +282,9 @@ impl ResponseLimits {
             attempts.retain(|it| first < it.sent || first == it.sent && it.is_good());
             attempts.sort_by_key(|it| it.sent);
             true
+        });
+        histories.retain(|key, it| {
+            key.is_whole || it.since(faults_end).last().is_some_and(|it| !it.is_good())
         });
         histories
     }

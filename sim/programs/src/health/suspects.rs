@@ -1,21 +1,32 @@
 //! Failures that count only if they do not occur in the control: the same run without faults.
 
 use super::availability::{Availability, format_seconds};
-use super::{LateFailure, Moment, Timeline};
+use super::{Comparison, LateFailure, Links, Moment, Round, Timeline, Try};
 use crate::config::{Config, kind_of};
 use crate::external::recovery_limit;
 use crate::host::Run;
+use crate::requests::Table;
+use crate::workloads::DeclaredWorkload;
 use squall::engine::plan::Plan;
 use squall::engine::run::Outcome;
 use squall::engine::scenario::Waiver;
+use squall::engine::sim::StuckLink;
 use squall::prelude::*;
+use squall::sorted::VecMap;
+use std::ops::Range;
 
 /// A check whose result is compared between a run and its control.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Topic {
-    /// A route of the external client has no lasting outage.
+    /// A route of the external client succeeds. The round took place in this period.
+    Request(String, Round, Range<Time>),
+    /// A declared operation succeeds. The round began at this time.
+    Operation(String, Round, Time),
+    /// No two writes of a declared operation get the same id.
+    UniqueIds(String),
+    /// In a plan from before release 0.1.5, a route has no lasting outage.
     Route(String),
-    /// No request of a route fails.
+    /// In such a plan, no request of a route fails.
     FlawlessRoute(String),
     /// An ordinary test passes every time.
     Test(String),
@@ -28,6 +39,10 @@ pub(crate) struct Suspect {
     pub(super) failure: LateFailure,
     /// A description of the failure that does not mention faults.
     pub(super) summary: String,
+    /// The services on which a failed request depends. Their stuck links may explain the failure.
+    pub(super) services: Vec<String>,
+    /// Whether a warning is due if the control fails too.
+    pub(super) warns: bool,
 }
 
 /// Which `Topic`s failed and which passed, in a run without any other violation.
@@ -36,6 +51,13 @@ pub(crate) struct Findings {
     pub(crate) suspects: Vec<Suspect>,
     pub(crate) passed: Vec<Topic>,
     pub(crate) has_faults: bool,
+    /// By name, all requests of each route, and the last round of each declared operation.
+    tries: VecMap<String, Vec<Try>>,
+    /// The declared operations that got a server error or no response at any time.
+    unreliable: Vec<String>,
+    pub(crate) links: Links,
+    /// The JSON pointers that matched no successful response, each with its error message.
+    pub(crate) unmatched_pointers: Vec<(String, String)>,
 }
 
 impl Findings {
@@ -43,12 +65,15 @@ impl Findings {
     pub(super) fn collect(
         run: &Run,
         (plan, config): (&Plan, &Config),
+        table: &Table,
         routes: &Availability<'_>,
         timeline: &Timeline,
     ) -> (Findings, Option<String>) {
         let mut findings =
             Findings { has_faults: timeline.first_fault.is_some(), ..Findings::default() };
         findings.add_jobs(run, timeline);
+        let declared = if run.compares_recovery { run.cluster().declared.clone() } else { None };
+        declared.iter().for_each(|it| findings.add_results(it));
         let Some(limit) = recovery_limit(plan) else { return (findings, None) };
         let mut unjudged = routes.find_unjudged().map(|name| format!("`{name}`"));
         if run.cluster().has_lost_quorum() {
@@ -58,6 +83,16 @@ impl Findings {
         }
         findings.suspects.extend(routes.suspects(config, timeline, limit));
         findings.passed.extend(routes.passed(timeline, limit));
+        if run.compares_recovery {
+            let tries =
+                routes.routes.iter().map(|it| (routes.name(it), it.tries_since(Time::ZERO)));
+            findings.tries.extend(tries);
+            findings.links =
+                Links::new(run, table, final_window(run, plan, timeline), timeline.end);
+        }
+        declared
+            .iter()
+            .for_each(|it| findings.add_rounds(it, config, &timeline.describe_limit(limit)));
         let cluster = run.cluster();
         for (command, suite) in cluster.suites() {
             let title = format!("{} on {}", command.title, run.roster.name(command.node));
@@ -76,18 +111,75 @@ impl Findings {
                     ),
                 );
                 failure.witnesses.push(*event);
-                findings.suspects.push(Suspect {
-                    summary: format!("when it is repeated, {title} {problem}"),
-                    topic: Topic::Test(title),
-                    failure: LateFailure {
-                        property: "drivers",
-                        cause: command.title.clone(),
-                        failure,
-                    },
-                });
+                let summary = format!("when it is repeated, {title} {problem}");
+                let failure =
+                    LateFailure { property: "drivers", cause: command.title.clone(), failure };
+                findings.suspects.push(Suspect::new(Topic::Test(title), failure, summary));
             }
         }
         (findings, unjudged)
+    }
+
+    /// Returns what this control run says about a suspect of the run with faults.
+    pub(crate) fn judge(&self, topic: &Topic) -> Comparison {
+        let tries = |name| self.tries.get(name).map_or(&[][..], Vec::as_slice);
+        match topic {
+            Topic::Request(name, round, period) => {
+                let index = |time| tries(name).partition_point(|it| it.ended < time);
+                let control = Round::of_all(&tries(name)[index(period.start)..index(period.end)]);
+                let mut since_success = tries(name).iter().skip_while(|it| it.error.is_some());
+                round.compare(control, since_success.all(|it| it.error.is_none()))
+            }
+            Topic::Operation(name, round, _) => {
+                round.compare(Round::of_all(tries(name)), !self.unreliable.contains(name))
+            }
+            _ if self.passed.contains(topic) => Comparison::Confirmed,
+            _ => Comparison::AlsoWithoutFaults,
+        }
+    }
+
+    /// Adds what the results of the declared operations show.
+    fn add_results(&mut self, declared: &DeclaredWorkload) {
+        self.unmatched_pointers = declared.unmatched_pointers();
+        for (name, reuse) in declared.check_ids() {
+            let topic = Topic::UniqueIds(name);
+            let Some(failure) = reuse else {
+                self.passed.push(topic);
+                continue;
+            };
+            let failure = LateFailure { property: "workload", cause: String::new(), failure };
+            self.suspects
+                .push(Suspect { warns: false, ..Suspect::new(topic, failure, String::new()) });
+        }
+    }
+
+    /// Adds the last rounds of the declared operations. `suffix` ends the message of an outage.
+    fn add_rounds(&mut self, declared: &DeclaredWorkload, config: &Config, suffix: &str) {
+        for (name, tries) in declared.take_rounds() {
+            if let Some(round) = Round::first_of(&tries).filter(|it| it.is_suspicious())
+                && let Some((event, error)) =
+                    tries.iter().rev().find_map(|it| Some((it.event, it.error.as_ref()?)))
+            {
+                let (failed, all, start) =
+                    (round.failures(), round.tries(), format_seconds(tries[0].sent));
+                let summary =
+                    format!("`{name}` has failed {failed} of {all} times ({error}) since {start}");
+                let failure = PropertyFailure::new("not-recovered", format!("{summary}{suffix}"))
+                    .with_witnesses([event]);
+                let failure = LateFailure { property: "serves", cause: String::new(), failure };
+                let topic = Topic::Operation(name.clone(), round, tries[0].sent);
+                self.suspects.push(Suspect {
+                    services: config.programs.keys().cloned().collect(),
+                    // `failing-operations` reports an operation that never succeeds.
+                    warns: declared.has_success(&name),
+                    ..Suspect::new(topic, failure, summary)
+                });
+            }
+            if declared.has_server_failure(&name) {
+                self.unreliable.push(name.clone());
+            }
+            self.tries.insert(name, tries);
+        }
     }
 
     /// Adds a suspect for each program that exited with 0 after the first fault. Such a program may
@@ -109,25 +201,56 @@ impl Findings {
             failure.witnesses.push(*event);
             let cause = format!("{} ended with status 0", kind_of(*node, &run.roster));
             let failure = LateFailure { property: "runs", cause, failure };
-            self.suspects.push(Suspect { topic: Topic::Service(*node), failure, summary });
+            self.suspects.push(Suspect {
+                warns: false,
+                ..Suspect::new(Topic::Service(*node), failure, summary)
+            });
         }
     }
 }
 
+/// Returns how long the run has been calm at its end, with all nodes up.
+fn final_window(run: &Run, plan: &Plan, timeline: &Timeline) -> Span {
+    let is_impaired = |node| {
+        run.machine(node).unfinished.has_fault()
+            || run.cluster().is_lost(node) && !run.roster.is_spare(node)
+    };
+    if plan.scenario.calm == Span::ZERO || run.roster.nodes().any(is_impaired) {
+        return Span::ZERO;
+    }
+    timeline.end.since(timeline.faults_end.max(run.calm_start).min(timeline.end))
+}
+
 impl Suspect {
+    pub(super) fn new(topic: Topic, failure: LateFailure, summary: String) -> Suspect {
+        Suspect { topic, failure, summary, services: Vec::new(), warns: true }
+    }
+
     /// Makes this failure the run's violation, and removes the warnings that it explains.
-    pub(crate) fn confirm(self, outcome: &mut Outcome) {
-        let symptoms = [Waiver::IdleNodes, Waiver::RecoveryUnchecked].map(Waiver::name);
+    pub(crate) fn confirm(mut self, stuck: &[StuckLink], outcome: &mut Outcome) {
+        let symptoms = [Waiver::IdleNodes, Waiver::RecoveryUnchecked, Waiver::UnreachedServices]
+            .map(Waiver::name);
         outcome.oversights.retain(|it| !symptoms.contains(&it.reason.as_str()));
+        let link_of = |service: &String| stuck.iter().find(|it| it.client == *service);
+        if let Some(link) = self.services.iter().find_map(link_of) {
+            // The message of an outage begins with its summary.
+            self.failure
+                .failure
+                .sentence
+                .insert_str(self.summary.len(), &format!("; {}", link.sentence));
+        }
         self.failure.apply(outcome);
     }
 
-    /// Warns about a failure that also occurs without faults, unless it is just a job's exit.
+    /// Warns about a failure that also occurs without faults.
     pub(crate) fn dismiss(self, outcome: &mut Outcome) {
-        if !matches!(self.topic, Topic::Service(_)) {
-            let sentence = format!("{}; the run fails without faults too", self.summary);
-            let code = Waiver::FailsWithoutFaults.name();
-            outcome.oversights.push(Moment::START.warning(code, sentence, 1));
-        }
+        let (code, suffix) = match self.topic {
+            _ if !self.warns => return,
+            Topic::Request(..) | Topic::Operation(..) => {
+                (Waiver::StopsSucceeding, ", also without faults")
+            }
+            _ => (Waiver::FailsWithoutFaults, "; the run fails without faults too"),
+        };
+        outcome.oversights.push(Moment::START.warning(code.name(), self.summary + suffix, 1));
     }
 }

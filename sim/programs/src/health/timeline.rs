@@ -36,6 +36,12 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
+    /// Returns the suffix of an outage's message.
+    pub(super) fn describe_limit(&self, limit: Span) -> String {
+        let end = super::availability::format_seconds(self.faults_end);
+        format!("; the faults ended at {end}, and `checks.recovers_within` is {limit}")
+    }
+
     pub(super) fn new(run: &Run, config: &Config, outcome: &Outcome) -> Timeline {
         let injected = outcome.strikes.iter().filter(|it| outcome.why_not_injected(it).is_none());
         let mut faults: Vec<_> = injected.map(|it| (it.at, it.until.unwrap_or(it.at))).collect();

@@ -107,7 +107,7 @@ pub(crate) fn run_command(
 /// searches the scenario's commands for an absolute path that ends with `word`.
 fn find_scenario_file(word: &str, program: &Program, config: &Config, run: &Run) -> Option<String> {
     let path = Path::new(word);
-    if path.is_absolute() || program.provides(word) {
+    if path.is_absolute() || crate::copy::provides(program, word) {
         return None;
     } else if host_path(path).is_file() {
         return Some(real_path(path).to_string_lossy().into_owned());

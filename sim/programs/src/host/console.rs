@@ -4,11 +4,9 @@ use squall::console_tap::{Chunk, ConsoleTap};
 use squall_tracer::TracerHandle;
 use squall_tracer::ipc::{Response, Stream};
 
-/// Returns this thread's console tap, if any, and gives the tap a way to terminate `tracer`.
-pub(super) fn connect(tracer: &TracerHandle) -> Option<ConsoleTap> {
-    let (tap, tracer) = (ConsoleTap::current()?, tracer.clone());
+/// Gives the tap a way to terminate `tracer`.
+pub(super) fn connect(tap: &ConsoleTap, tracer: TracerHandle) {
     tap.state().terminate = Some(Box::new(move || tracer.terminate()));
-    Some(tap)
 }
 
 pub(super) fn record(tap: &ConsoleTap, response: &Response) {

@@ -1,13 +1,13 @@
 //! Passes the code coverage of a run from its tracer to the sweep.
 
 use super::Run;
-use squall::code_coverage::{Block, CodeCoverage, Collector};
+use squall::code_coverage::{Block, CodeCoverage};
 use squall_tracer::ipc::Request;
 
 /// Passes the run's coverage to the collector, if there is one. This ends the measurement, so the
 /// epilogue's probes add no coverage.
 pub(crate) fn collect(run: &Run) {
-    let Some(collector) = Collector::current() else { return };
+    let Some(collector) = &run.handles.coverage else { return };
     let mut request = Request::default();
     request.ends_coverage = true;
     let report = run.request_unobserved(&request).coverage;

@@ -204,7 +204,7 @@ impl Machine {
     /// Applies inputs and runs the program until it blocks.
     pub(crate) fn run_program(&mut self, run: &Run, inputs: Vec<Input>) -> Response {
         let response = self.request(run, inputs, false);
-        self.prepend_backlog(response)
+        self.prepend_backlog(run, response)
     }
 
     /// Advances the clocks from the machine's last event to the end of the run.
@@ -239,7 +239,7 @@ impl Machine {
         let mut response = self.request(run, inputs, true);
         let (packets, wake) = (std::mem::take(&mut response.packets), response.wake);
         if self.state == State::Booted {
-            self.backlog = Some(self.prepend_backlog(response));
+            self.backlog = Some(self.prepend_backlog(run, response));
         }
         let notes = std::mem::take(&mut self.network.notes);
         let note = (!notes.is_empty()).then(|| notes.join("; "));
@@ -263,7 +263,7 @@ impl Machine {
         let note = response.fault_notes.pop().or_else(|| no_effect.clone());
         let (packets, wake) = (std::mem::take(&mut response.packets), response.wake);
         if self.state == State::Booted {
-            self.backlog = Some(self.prepend_backlog(response));
+            self.backlog = Some(self.prepend_backlog(run, response));
         }
         KernelActivity { packets, wake, note, no_effect, ..KernelActivity::default() }
     }
@@ -359,7 +359,7 @@ impl Machine {
         response
     }
 
-    fn prepend_backlog(&mut self, later: Response) -> Response {
+    fn prepend_backlog(&mut self, run: &Run, later: Response) -> Response {
         let Some(mut merged) = self.backlog.take() else { return later };
         merged.packets = later.packets;
         merged.wake = later.wake;
@@ -368,6 +368,11 @@ impl Machine {
         merged.rare_site = later.rare_site;
         merged.connections = later.connections.or(merged.connections);
         merged.clients.extend(later.clients);
+        // The timing of a plan from before release 0.1.5 depends on missing these facts.
+        if run.compares_recovery {
+            merged.accepted.extend(later.accepted);
+            merged.syncs_across_blocks |= later.syncs_across_blocks;
+        }
         merged.output.extend(later.output);
         merged.syncs.extend(later.syncs);
         merged.listening.extend(later.listening);

@@ -38,6 +38,7 @@ use squall::engine::crash_points::CrashStates;
 use squall::engine::effect::StagedEffects;
 use squall::engine::host::{Host, HostError, Input, MessageOf, NodeEnv};
 use squall::engine::machine::{MachineClock, MachineInput, MachineOutput};
+use squall::engine::processes::TryContext;
 use squall::prelude::*;
 use squall_tracer::ipc;
 use std::rc::Rc;
@@ -145,6 +146,18 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
         index: usize,
     ) -> OperationOf<P> {
         P::adapt_final_operation(&self.shared, operation, client, index)
+    }
+
+    fn judges_recovery(&self) -> bool {
+        self.run.compares_recovery && P::declared_workload(&self.shared).is_some()
+    }
+
+    fn next_try(
+        &self,
+        history: &HistoryOf<P>,
+        context: TryContext,
+    ) -> Option<(Time, OperationOf<P>)> {
+        P::next_try(&self.shared, history, context)
     }
 
     fn last_error(&self) -> Option<String> {

@@ -10,6 +10,8 @@ use crate::process::{Now, Supervisor};
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
 use squall::engine::stream::StreamKind;
+use squall::engine::subject::RunOptions;
+use squall::engine::trace::Reader;
 use squall::prelude::*;
 use squall::sorted::VecMap;
 use squall_tracer::ipc::Input;
@@ -23,6 +25,7 @@ const WALL_EPOCH: u64 = 1_735_689_600_000_000_000;
 struct Prelude<'r> {
     run: &'r Run,
     tracker: Option<&'r dyn HandlerTracker>,
+    reader: Option<&'r mut dyn Reader>,
     elapsed: Span,
     /// The wall time at which the nodes boot, in Unix nanoseconds. From time 0 on, each node's
     /// clock has a random offset from the range `plan.clocks.offset`. This field is [`WALL_EPOCH`]
@@ -36,10 +39,11 @@ struct Prelude<'r> {
 
 /// Boots the nodes before time 0, and runs them until all programs are ready and the setup commands
 /// have succeeded. Returns early if a program fails or [`Run::error`] is set.
-pub(crate) fn run(run: &Run, plan: &Plan, config: &Config, tracker: Option<&dyn HandlerTracker>) {
+pub(crate) fn run(run: &Run, plan: &Plan, config: &Config, options: &mut RunOptions<'_>) {
     let mut prelude = Prelude {
         run,
-        tracker,
+        tracker: options.tracker.as_deref(),
+        reader: options.reader.as_deref_mut().map(|reader| reader as _),
         elapsed: Span::ZERO,
         wall_start: WALL_EPOCH.saturating_add_signed(plan.clocks.offset.low),
         supervisors: VecMap::new(),
@@ -103,8 +107,17 @@ impl Prelude<'_> {
             tracker.ends();
         }
         let lines = supervisor.assemble_lines(&response);
+        let reported = supervisor.event_count();
         supervisor.defer_lines(run, &lines);
         supervisor.observe(run, now, &response, &lines);
+        if let Some(reader) = &mut self.reader {
+            reader.boot_step(
+                self.elapsed,
+                &run.roster.name(node),
+                &supervisor.lines_since(reported),
+            );
+        }
+        self.wakes.extend(run.external().redirect_targets.drain(..).map(|it| (it, self.elapsed)));
         match supervisor.next_wake(run, now).into_iter().chain(response.wake).min() {
             Some(at) => self.wakes.insert(node, self.elapsed + run.machine(node).time_until(at)),
             None => self.wakes.remove(&node),

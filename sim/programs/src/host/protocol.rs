@@ -4,8 +4,10 @@ use super::Run;
 use crate::config::Config;
 use crate::process::{Process, StdoutUse, Timer};
 use crate::validate::InvalidSetting;
+use crate::workloads::DeclaredWorkload;
 use squall::engine::host::MessageOf;
 use squall::engine::plan::Plan;
+use squall::engine::processes::TryContext;
 use squall::engine::scenario::schema::TableDoc;
 use squall::engine::scenario::{Document, Scenario};
 use squall::engine::subject::Subject;
@@ -86,6 +88,20 @@ pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
         _index: usize,
     ) -> OperationOf<Self> {
         operation
+    }
+
+    /// Returns the operations of `config.operations`, if there are any.
+    fn declared_workload(_: &Self::Shared) -> Option<&DeclaredWorkload> {
+        None
+    }
+
+    /// Implements `Host::next_try`.
+    fn next_try(
+        _: &Self::Shared,
+        _: &HistoryOf<Self>,
+        _: TryContext,
+    ) -> Option<(Time, OperationOf<Self>)> {
+        None
     }
 
     /// Returns and clears the last error that a client received.

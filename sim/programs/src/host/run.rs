@@ -18,8 +18,8 @@ use crate::health::{Health, ResponseLimits};
 use crate::log_patterns::LogPatterns;
 use crate::process::{StdoutUse, Supervisor, Survivor};
 use crate::transcript::Transcript;
+use squall::RunHandles;
 use squall::cleanup;
-use squall::console_tap::ConsoleTap;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::budget::CHAOS_PREFIX;
@@ -70,6 +70,8 @@ pub(crate) struct Run {
     pub(crate) measures_fault_time: bool,
     /// Whether `checks.allow` has `unexpected-exit`. If so, a crashed process need not be replaced.
     pub(crate) allows_exits: bool,
+    /// False for plans from before release 0.1.5, which keep their rules of recovery.
+    pub(crate) compares_recovery: bool,
     pub(crate) response_limits: Option<ResponseLimits>,
     /// The kind of node and the port to which built-in clients connect.
     client_target: Option<(String, u16)>,
@@ -98,7 +100,7 @@ pub(crate) struct Run {
     error: OnceCell<PlanError>,
     /// Describes the loop that hit the tracer's step limit. If this is set, so is `error`.
     pub(crate) step_limit: OnceCell<String>,
-    console_tap: Option<ConsoleTap>,
+    pub(super) handles: RunHandles,
     hang_info: Arc<HangInfo>,
     handle: TracerHandle,
     tracer: RefCell<LeasedTracer>,
@@ -126,11 +128,12 @@ impl Run {
         options: TracerOptions,
         cores: Option<CoreSettings>,
         stdout: StdoutUse,
+        handles: &RunHandles,
     ) -> Result<Run, PlanError> {
         let roster = Roster::new(&plan.cluster, &[]);
         check_commands_installed(config, &roster)?;
         let transcript = create_transcript(config, &roster, stdout)?;
-        let mut settings = tracer_settings(plan, config, &roster, &options);
+        let mut settings = tracer_settings(plan, config, &roster, &options, handles);
         let TracerOptions { has_change_steps, original_duration, .. } = options;
         let duration = plan.scenario.duration.max(original_duration.unwrap_or_default());
         let is_inspected = cores.as_ref().is_some_and(|cores| cores.includes_failed_exits);
@@ -138,11 +141,10 @@ impl Run {
         settings.cores = cores;
         let containers = Containers::new(config, &roster)?;
         settings.has_shared_mounts = containers.has_shared_mounts();
-        let (tracer, handle) = start_tracer(&settings)?;
-        let writes_files =
-            settings.keep.is_some() || settings.syscall_log.is_some() || settings.cores.is_some();
+        let (tracer, handle) = start_tracer(&settings, handles)?;
         let to_terminate = handle.clone();
-        let cleanup = writes_files.then(|| cleanup::defer(move || to_terminate.terminate()));
+        let cleanup =
+            writes_files(&settings).then(|| cleanup::defer(move || to_terminate.terminate()));
         let last_lines = Mutex::new(vec![String::new(); roster.node_count() as usize]);
         Ok(Run {
             addresses: RefCell::new(Addresses::new(config, &roster)),
@@ -165,6 +167,7 @@ impl Run {
             client_target: client_target(plan, config),
             health: RefCell::new(Health::new(config, &roster)),
             external: RefCell::new(ExternalClient::new(plan, config, &roster)),
+            compares_recovery: options.compares_recovery,
             response_limits: ResponseLimits::of(plan),
             survivors: RefCell::default(),
             interleaving: RefCell::new(Interleaving::new(stdout)),
@@ -181,7 +184,7 @@ impl Run {
             warnings: RefCell::default(),
             error: OnceCell::new(),
             step_limit: OnceCell::new(),
-            console_tap: super::console::connect(&handle),
+            handles: handles.clone(),
             hang_info: Arc::new(HangInfo { node: AtomicUsize::new(0), last_lines }),
             handle,
             tracer: RefCell::new(tracer),
@@ -268,7 +271,7 @@ impl Run {
     /// Sends a request to the tracer. Once the run has recorded an error, this returns an empty
     /// response.
     pub(super) fn request(&self, request: &Request) -> Response {
-        if squall::job::is_cancelled() {
+        if self.handles.job.as_ref().is_some_and(|job| job.is_cancelled()) {
             self.error.get_or_init(|| PlanError("the run was cancelled".to_string()));
         }
         if self.error.get().is_some() {
@@ -284,7 +287,7 @@ impl Run {
         if let Some(tap) = &mut *self.command_tap.borrow_mut() {
             tap.intercept(node, &mut response);
         }
-        self.console_tap.iter().for_each(|tap| super::console::record(tap, &response));
+        self.handles.console_tap.iter().for_each(|tap| super::console::record(tap, &response));
         if !(response.exits.is_empty() && response.processes.is_empty()) {
             self.exit_delay.set(response.exit_delay);
         }
@@ -461,10 +464,20 @@ impl Run {
     }
 }
 
-fn start_tracer(settings: &Settings) -> Result<(LeasedTracer, TracerHandle), PlanError> {
-    let tracer = LeasedTracer::start(settings, snapshot_memory()?);
+fn writes_files(settings: &Settings) -> bool {
+    settings.keep.is_some() || settings.syscall_log.is_some() || settings.cores.is_some()
+}
+
+fn start_tracer(
+    settings: &Settings,
+    handles: &RunHandles,
+) -> Result<(LeasedTracer, TracerHandle), PlanError> {
+    let tracer = LeasedTracer::start(settings, handles.prefix_cache.clone(), snapshot_memory()?);
     let mut tracer = tracer.map_err(|error| setup_error(&error))?;
     let handle = tracer.get().handle().map_err(|error| setup_error(&error))?;
+    if let Some(tap) = &handles.console_tap {
+        super::console::connect(tap, handle.clone());
+    }
     Ok((tracer, handle))
 }
 

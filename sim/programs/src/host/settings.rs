@@ -4,7 +4,7 @@ use crate::address::{Addresses, hosts_file};
 use crate::config::{Config, Filesystem, Program, Threads};
 use crate::project;
 use crate::subject::packing;
-use squall::code_coverage::Collector;
+use squall::RunHandles;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::fault::{Crash, Fault, KindSpec};
 use squall::engine::scenario::{Roster, Scenario};
@@ -21,6 +21,7 @@ pub(crate) struct TracerOptions {
     pub(crate) has_name_server: bool,
     pub(crate) shuffles_addresses: bool,
     pub(crate) continues_after_assertions: bool,
+    pub(crate) compares_recovery: bool,
     /// The duration of the run before it was shrunk.
     pub(crate) original_duration: Option<Span>,
 }
@@ -30,6 +31,7 @@ pub(super) fn tracer_settings(
     config: &Config,
     roster: &Roster,
     options: &TracerOptions,
+    handles: &RunHandles,
 ) -> Settings {
     let stream = &plan.network.stream;
     let mut settings = Settings::default();
@@ -49,7 +51,7 @@ pub(super) fn tracer_settings(
     settings.host_files =
         project::host_files(&configs.map(ToString::to_string).collect::<String>());
     settings.host_files.records_use = packing::is_recording();
-    settings.measures_coverage = Collector::current().is_some();
+    settings.measures_coverage = handles.coverage.is_some();
     settings.disk = disk_settings(&plan.faults, config);
     settings.tcp.retransmit = stream.retransmit.as_nanos();
     settings.tcp.max_in_flight = stream.buffer;
@@ -63,6 +65,7 @@ fn disk_settings(faults: &[Fault], config: &Config) -> DiskSettings {
     disk.model = match config.filesystem {
         Filesystem::Ext4 => FilesystemModel::Ext4,
         Filesystem::Posix => FilesystemModel::Posix,
+        other => unreachable!("the tracer has no model for {other:?}"),
     };
     disk.writeback = config.writeback_age().map(Span::as_nanos);
     disk.can_lose_power = can_lose_power(faults);

@@ -1,4 +1,4 @@
-//! Provides a run's tracer. If a [`PrefixCache`] is active, an earlier run's tracer may be reused.
+//! Provides a run's tracer. With a [`PrefixCache`], an earlier run's tracer may be reused.
 
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::subject::PlanError;
@@ -50,10 +50,15 @@ pub(super) fn snapshot_memory() -> Result<Option<u64>, PlanError> {
 
 impl LeasedTracer {
     /// Starts a tracer, or takes one from the cache. `memory` is the result of [`snapshot_memory`].
-    pub(super) fn start(settings: &Settings, memory: Option<u64>) -> Result<LeasedTracer, Error> {
+    pub(super) fn start(
+        settings: &Settings,
+        cache: Option<PrefixCache>,
+        memory: Option<u64>,
+    ) -> Result<LeasedTracer, Error> {
         let saves_output = settings.keep.is_some() || settings.syscall_log.is_some();
-        let cache = PrefixCache::current().filter(|cache| {
+        let cache = cache.filter(|cache| {
             !saves_output
+                && !cache.is_bypassed()
                 && !settings.has_shared_mounts
                 && memory != Some(0)
                 && !with_idle(cache, |idle| idle.is_disabled)

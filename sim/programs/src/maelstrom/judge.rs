@@ -4,9 +4,9 @@
 //! every operation, so an index into the copy is also valid in the original.
 
 use super::Maelstrom;
+use super::Workload;
 use super::operation::{Answer, Operation};
 use super::shared::RunInfo;
-use super::workload::Workload;
 use crate::history::{HistoryFor, convert_history, find_duplicate_id, violation};
 use squall::check_histories::txn::{Assumptions, Level, LevelVerdict, check_level, from_history};
 use squall::check_histories::{

@@ -1,7 +1,6 @@
 //! Runs unmodified Maelstrom programs, which exchange JSON over standard input and output, with
 //! Maelstrom's workloads, services and checkers.
 
-mod config;
 mod judge;
 mod node;
 mod operation;
@@ -9,12 +8,10 @@ mod rpc;
 mod service;
 mod shared;
 mod wire;
-mod workload;
 
-pub use config::{Config, Topology};
+pub use config::{Config, Topology, Workload};
 pub use node::{Message, Node};
 pub use operation::{Answer, Clients, Operation};
-pub use workload::Workload;
 
 use crate::config::{ROLES, Role};
 use crate::host::{NEEDS_SUBJECT, ProgramProtocol, Run};
@@ -23,6 +20,7 @@ use crate::subject::ProgramSubject;
 use crate::validate::{InvalidSetting, invalid, reject_name_faults, validate_faults};
 use crate::{assertions, role_names};
 use shared::{RunInfo, Shared};
+use squall::engine::class::EventClass;
 use squall::engine::plan::Plan;
 use squall::engine::processes::Processes;
 use squall::engine::scenario::Document;
@@ -31,6 +29,7 @@ use squall::engine::scenario::tables::{Arrivals, Phase, Scenario};
 use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::engine::units::Rate;
 use squall::prelude::*;
+use squall_config::maelstrom as config;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -78,8 +77,10 @@ impl Protocol for Maelstrom {
     const PAGE: &'static str = PAGE;
     const ROLES: &'static [&'static str] = ROLES;
     const CONSISTENCY: Consistency = Consistency::None;
-    const PROCESSES: Option<Processes<Self>> =
-        Some(Processes::new(|node: &Node| node.process.is_starting(), || Timer::Wake));
+    const PROCESSES: Option<Processes<Self>> = Some(
+        Processes::<Self>::new(|node: &Node| node.process.is_starting(), || Timer::Wake)
+            .with_classes(|_| EventClass::default(), Timer::topic),
+    );
     const MEASURES: &'static [Measure] = &[
         Measure {
             name: "stable-latencies",

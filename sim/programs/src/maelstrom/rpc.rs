@@ -1,7 +1,7 @@
 //! Encodes client requests as JSON and validates the responses.
 
+use super::Workload;
 use super::operation::{Answer, Operation};
-use super::workload::Workload;
 use serde_json::{Map, Value, json};
 use squall::check_histories::format::Datum;
 use squall::check_histories::{

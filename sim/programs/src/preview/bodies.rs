@@ -1,11 +1,11 @@
 //! Decodes chunked and compressed HTTP/1 bodies that span several of a node's TCP segments.
 
+use super::Preview;
 use super::http1::{self, Body};
 use super::streams::MAX_STREAMS;
 use squall::sorted::VecMap;
 use std::collections::VecDeque;
 use std::net::SocketAddrV4;
-use std::rc::Rc;
 
 /// How many segment labels are kept per body, so that retransmissions can be described.
 const MAX_RECENT_LABELS: usize = 16;
@@ -22,7 +22,7 @@ struct OpenBody {
     /// The sequence number of the first byte that has not been sent.
     next: u64,
     /// The latest labels, each with the sequence number of its segment.
-    recent: VecDeque<(u64, Rc<str>)>,
+    recent: VecDeque<(u64, Preview)>,
 }
 
 impl Bodies {
@@ -31,7 +31,7 @@ impl Bodies {
     }
 
     /// Describes a segment that continues a body. Returns `None` for any other segment.
-    pub(super) fn label(&mut self, ends: Ends, sequence: u64, payload: &[u8]) -> Option<Rc<str>> {
+    pub(super) fn label(&mut self, ends: Ends, sequence: u64, payload: &[u8]) -> Option<Preview> {
         let next = sequence + payload.len() as u64;
         if let Some(open) = self.0.get_mut(&ends) {
             if sequence < open.next {
@@ -39,7 +39,7 @@ impl Bodies {
                 return earlier.map(|(_, label)| label.clone());
             }
             if sequence == open.next && !http1::is_message(payload) {
-                let label: Rc<str> = open.body.describe_segment(payload).into();
+                let label = open.body.describe_segment(payload);
                 open.recent.truncate(MAX_RECENT_LABELS);
                 open.recent.push_front((sequence, label.clone()));
                 open.next = next;
@@ -69,8 +69,8 @@ mod tests {
         let head = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
         let start = head.len() as u64;
         assert_eq!(label(0, head), None);
-        assert_eq!(label(start, b"2\r\nhi\r\n").as_deref(), Some("… hi"));
-        assert_eq!(label(start, b"2\r\nhi\r\n").as_deref(), Some("… hi"));
+        assert_eq!(label(start, b"2\r\nhi\r\n"), Some(Preview::readable("… hi")));
+        assert_eq!(label(start, b"2\r\nhi\r\n"), Some(Preview::readable("… hi")));
         assert_eq!(label(start + 7, b"HTTP/1.1 200 OK\r\n\r\n"), None);
         assert_eq!(label(start + 26, b"plain"), None);
     }

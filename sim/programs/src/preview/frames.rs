@@ -32,8 +32,12 @@ pub(super) trait Decoder {
 pub(super) enum Frame {
     /// Application data, such as a query or an RPC, or an error.
     Content(String),
+    /// A hex dump of application data.
+    Binary(String),
     /// The name of a control frame. It is shown only if the segment carries no application data.
     Control(&'static str),
+    /// Like [`Frame::Control`], for a change of the connection's state that is worth a row.
+    Status(&'static str),
 }
 
 pub(crate) struct Frames {
@@ -67,7 +71,8 @@ impl Frames {
             let start = events.len();
             if !is_transcribed() {
                 decoder.track(frame, events);
-            } else if let Frame::Content(text) = decoder.decode(frame, events) {
+            } else if let Frame::Content(text) | Frame::Binary(text) = decoder.decode(frame, events)
+            {
                 events.insert(start, Event::Text(text));
             }
         });

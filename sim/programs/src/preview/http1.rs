@@ -1,5 +1,6 @@
 //! Describes HTTP/1 requests and responses.
 
+use super::Preview;
 use crate::http1::{Decoder, Part};
 use flate2::read::{GzDecoder, ZlibDecoder};
 use std::io::Read;
@@ -23,13 +24,13 @@ impl Body {
     }
 
     /// Appends a segment, and describes the text that it adds.
-    pub(super) fn describe_segment(&mut self, bytes: &[u8]) -> String {
+    pub(super) fn describe_segment(&mut self, bytes: &[u8]) -> Preview {
         let known = self.decode().len();
         self.append(bytes);
         match to_words(self.decode().get(known..).unwrap_or_default()) {
-            Some(text) => format!("… {}", super::shorten(&text)),
-            None if self.is_chunked && bytes == b"0\r\n\r\n" => "… end of body".to_string(),
-            None => format!("{} bytes of a longer message", bytes.len()),
+            Some(text) => Preview::readable(&format!("… {}", super::shorten(&text))),
+            None if self.is_chunked && bytes == b"0\r\n\r\n" => Preview::opaque("… end of body"),
+            None => Preview::of_fragment(bytes),
         }
     }
 
@@ -157,10 +158,10 @@ mod tests {
         let head = b"PUT /a HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\none\r\n";
         let mut body = Body::detect(head).unwrap();
         let segments: [&[u8]; 3] = [b"a\r\ntwo t", b"hree \r\n", b"0\r\n\r\n"];
-        let texts = segments.map(|segment| body.describe_segment(segment));
+        let texts = segments.map(|segment| body.describe_segment(segment).text.to_string());
         assert_eq!(texts, ["… two t", "… hree", "… end of body"]);
         let mut body = Body::detect(b"HTTP/1.0 200 OK\r\ncontent-encoding: gzip\r\n\r\n").unwrap();
-        assert_eq!(body.describe_segment(&gzip("ok")), "… ok");
+        assert_eq!(body.describe_segment(&gzip("ok")), Preview::readable("… ok"));
         assert!(Body::detect(b"GET / HTTP/1.0\r\nAccept-Encoding: gzip\r\n\r\n").is_none());
     }
 }

@@ -129,8 +129,8 @@ impl Http2 {
             }
             _ => None,
         };
-        let text = message.map_or_else(|| super::describe(data), |text| super::shorten(&text));
-        Frame::Content(text)
+        let text = message.map(|text| super::shorten(&text)).or_else(|| super::decode(data));
+        text.map_or_else(|| Frame::Binary(super::hex_dump(data)), Frame::Content)
     }
 }
 

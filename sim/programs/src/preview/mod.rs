@@ -16,6 +16,7 @@ use serde_json::Value;
 use squall::logs::{self, Level};
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
+use std::rc::Rc;
 
 /// The maximum length of a preview, in characters.
 const MAX_CHARS: usize = 100;
@@ -44,11 +45,40 @@ fn describe_error(response: &[u8]) -> String {
     }
 }
 
+/// The description of a payload.
+#[derive(Clone, Debug, PartialEq)]
+struct Preview {
+    text: Rc<str>,
+    /// False if the text shows no content, but only a size, hex digits or a control frame's name.
+    is_readable: bool,
+}
+
+impl Preview {
+    fn readable(text: &str) -> Preview {
+        Preview { text: text.into(), is_readable: true }
+    }
+
+    fn opaque(text: &str) -> Preview {
+        Preview { text: text.into(), is_readable: false }
+    }
+
+    fn of_payload(bytes: &[u8]) -> Preview {
+        decode(bytes).map_or_else(|| Preview::opaque(&hex_dump(bytes)), |it| Preview::readable(&it))
+    }
+
+    fn of_fragment(bytes: &[u8]) -> Preview {
+        Preview::opaque(&format!("{} bytes of a longer message", bytes.len()))
+    }
+}
+
 /// Describes a payload as RESP, HTTP or plain text, or else by its length and first bytes in hex.
 pub(crate) fn describe(bytes: &[u8]) -> String {
+    decode(bytes).unwrap_or_else(|| hex_dump(bytes))
+}
+
+fn decode(bytes: &[u8]) -> Option<String> {
     let decoders = [describe_redis, http1::describe, http1::describe_gzip, describe_text];
-    let preview = decoders.into_iter().find_map(|describe| describe(bytes));
-    preview.map_or_else(|| hex_dump(bytes), |preview| shorten(&preview))
+    decoders.into_iter().find_map(|describe| describe(bytes)).map(|preview| shorten(&preview))
 }
 
 /// Removes terminal escape sequences from `text`, and truncates it to [`MAX_CHARS`].

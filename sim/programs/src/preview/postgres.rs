@@ -103,7 +103,7 @@ impl Postgres {
             (b'C', _) => Frame::Content(read_string(&mut body)),
             (b'E' | b'N', _) => Frame::Content(describe_error(body)),
             (b'R', _) => Frame::Control("PostgreSQL authentication"),
-            (b'Z', _) => Frame::Control("ready for query"),
+            (b'Z', _) => Frame::Status("ready for query"),
             (b'd', _) => Frame::Control("PostgreSQL CopyData"),
             _ => Frame::Control("PostgreSQL response"),
         }
@@ -126,15 +126,15 @@ impl Decoder for Postgres {
     fn decode(&mut self, frame: &[u8], events: &mut Vec<Event>) -> Frame {
         match self.state {
             _ if self.frame_size(frame) == Some(UNDECODABLE_SIZE) => {
-                Frame::Control("undecodable data")
+                Frame::Status("undecodable data")
             }
-            State::ClientStartup if frame.len() == 8 => Frame::Control("asks for encryption"),
+            State::ClientStartup if frame.len() == 8 => Frame::Status("asks for encryption"),
             State::ClientStartup => {
                 self.state = State::Client;
                 events.push(Event::begin(0, "STARTUP".to_string()));
                 Frame::Control("PostgreSQL startup")
             }
-            State::ServerStartup if frame.len() == 1 => Frame::Control("N"),
+            State::ServerStartup if frame.len() == 1 => Frame::Status("N"),
             State::ServerStartup | State::Server => {
                 self.state = State::Server;
                 self.decode_response(frame[0], &frame[5..], events)

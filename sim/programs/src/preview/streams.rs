@@ -3,9 +3,11 @@
 //! These protocols are stateful, so each byte is decoded once, in order, when it is first sent.
 //! Streams are decoded even when tracing is off, so that tracing does not change a message's text.
 
+use super::Preview;
 use super::bodies::Bodies;
 use super::frames::{Frame, Frames};
 use squall::RETRANSMITS;
+use squall::engine::class::EventClass;
 use squall::engine::is_for_people;
 use squall::sorted::VecMap;
 use squall_tracer::ipc::{Packet, SegmentKind};
@@ -25,8 +27,14 @@ const MAX_FRAMES: usize = 16;
 /// The maximum length of a label, in characters.
 const MAX_LABEL_CHARS: usize = 240;
 
-/// The description of a segment, and whether its protocol is framed (HTTP/2 or PostgreSQL).
-type Label = (Rc<str>, bool);
+/// The description of a segment.
+#[derive(Clone)]
+struct Label {
+    text: Rc<str>,
+    class: EventClass,
+    /// Whether the protocol is HTTP/2 or PostgreSQL.
+    is_framed: bool,
+}
 
 /// The descriptions of a message's packets, by packet index. `Eq` and `Hash` ignore the
 /// descriptions, so that they do not affect the hash (digest) by which runs are compared.
@@ -39,8 +47,16 @@ impl Labels {
         match self.0.iter().find(|(labelled, _)| *labelled == index) {
             // Use a decoded HTTP/1 body only in output for people. The other, plain form must stay
             // stable, because baselines store a hash of its first word.
-            Some((_, (label, is_framed))) if *is_framed || is_for_people() => label.to_string(),
+            Some((_, label)) if label.is_framed || is_for_people() => label.text.to_string(),
             _ => super::describe(packet.payload()),
+        }
+    }
+
+    /// Classifies the payload of the message's packet at `index`.
+    pub(crate) fn class(&self, index: usize, packet: &Packet) -> EventClass {
+        match self.0.iter().find(|(labelled, _)| *labelled == index) {
+            Some((_, label)) => label.class,
+            None => EventClass::of_payload(super::decode(packet.payload()).is_some(), false),
         }
     }
 }
@@ -102,10 +118,13 @@ impl Streams {
         let (sent, end) = (self.sent.entry(ends).or_default(), sequence + payload.len() as u64);
         if *sent < end {
             *sent = end;
-            return Some((label?, false));
+            let Preview { text, is_readable } = label?;
+            let class = EventClass::of_payload(is_readable, false);
+            return Some(Label { text, class, is_framed: false });
         }
-        let label = label.unwrap_or_else(|| super::describe(payload).into());
-        Some((format!("{RETRANSMITS}{label}").into(), false))
+        let Preview { text, is_readable } = label.unwrap_or_else(|| Preview::of_payload(payload));
+        let class = EventClass::of_payload(is_readable, true);
+        Some(Label { text: format!("{RETRANSMITS}{text}").into(), class, is_framed: false })
     }
 
     fn label_payload(
@@ -137,7 +156,7 @@ struct Stream {
     frames: Frames,
     /// The sequence number of the first byte that has not been sent.
     next: u64,
-    recent: VecDeque<(Range<u64>, Rc<str>)>,
+    recent: VecDeque<(Range<u64>, Preview)>,
     last_used: u64,
 }
 
@@ -155,41 +174,54 @@ impl Stream {
         let repeated = usize::try_from(self.next.checked_sub(sequence)?).ok()?;
         let end = sequence + payload.len() as u64;
         if repeated < payload.len() {
-            let label: Rc<str> = self.decode(&payload[repeated..]).into();
+            let label = self.decode(&payload[repeated..]);
             if self.recent.len() == MAX_RECENT_LABELS {
                 self.recent.pop_front();
             }
             self.recent.push_back((self.next..end, label.clone()));
             self.next = end;
             if repeated == 0 {
-                return Some((label, true));
+                let class = EventClass::of_payload(label.is_readable, false);
+                return Some(Label { text: label.text, class, is_framed: true });
             }
         }
         let earlier = self.recent.iter().filter(|(old, _)| old.start < end && sequence < old.end);
-        let mut labels: Vec<String> = earlier.map(|(_, label)| label.to_string()).collect();
+        let is_readable = earlier.clone().next().is_some_and(|(_, label)| label.is_readable);
+        let mut labels: Vec<String> = earlier.map(|(_, label)| label.text.to_string()).collect();
         if labels.is_empty() {
             labels.push(format!("{} bytes", payload.len()));
         }
         let label = format!("{RETRANSMITS}{}", labels.join(", "));
-        Some((super::truncate(&label, MAX_LABEL_CHARS).into(), true))
+        let text = super::truncate(&label, MAX_LABEL_CHARS).into();
+        Some(Label { text, class: EventClass::of_payload(is_readable, true), is_framed: true })
     }
 
     /// Appends `bytes` to the stream, and describes the frames that are now complete.
-    fn decode(&mut self, bytes: &[u8]) -> String {
+    /// The first frame that is described decides whether the result is readable.
+    fn decode(&mut self, bytes: &[u8]) -> Preview {
         let (mut content, mut control) = (Vec::new(), Vec::new());
-        self.frames.split(
-            bytes,
-            &mut |decoder, frame| match decoder.decode(frame, &mut Vec::new()) {
-                Frame::Content(text) if content.len() < MAX_FRAMES => content.push(text),
-                Frame::Control(name) if !control.contains(&name) => control.push(name),
+        let (mut is_text, mut is_status) = (None, None);
+        self.frames.split(bytes, &mut |decoder, frame| {
+            let frame = decoder.decode(frame, &mut Vec::new());
+            let is_readable = matches!(frame, Frame::Content(_) | Frame::Status(_));
+            match frame {
+                Frame::Content(text) | Frame::Binary(text) if content.len() < MAX_FRAMES => {
+                    is_text.get_or_insert(is_readable);
+                    content.push(text);
+                }
+                Frame::Control(name) | Frame::Status(name) if !control.contains(&name) => {
+                    is_status.get_or_insert(is_readable);
+                    control.push(name);
+                }
                 _ => {}
-            },
-        );
+            }
+        });
         let text = if content.is_empty() { control.join(", ") } else { content.join(", ") };
         if text.is_empty() {
-            return format!("{} bytes of a longer message", bytes.len());
+            return Preview::of_fragment(bytes);
         }
-        super::truncate(&text.replace(char::is_control, " "), MAX_LABEL_CHARS)
+        let text = super::truncate(&text.replace(char::is_control, " "), MAX_LABEL_CHARS).into();
+        Preview { text, is_readable: is_text.or(is_status) == Some(true) }
     }
 }
 
@@ -197,7 +229,7 @@ impl Stream {
 #[cfg(test)]
 pub(super) fn label_segments(segments: &[&[u8]]) -> Vec<String> {
     let mut stream = Stream::detect(segments[0]).expect("a known protocol");
-    let label = |payload: &&[u8]| stream.label(stream.next, payload).unwrap().0.to_string();
+    let label = |payload: &&[u8]| stream.label(stream.next, payload).unwrap().text.to_string();
     segments.iter().map(label).collect()
 }
 
@@ -210,7 +242,7 @@ mod tests {
     #[test]
     fn retransmission_repeats_label_and_keeps_state() {
         let mut stream = Stream::detect(STARTUP).unwrap();
-        let mut label = |sequence, payload: &[u8]| stream.label(sequence, payload).unwrap().0;
+        let mut label = |sequence, payload: &[u8]| stream.label(sequence, payload).unwrap().text;
         label(0, STARTUP);
         assert_eq!(&*label(9, b"Q\0\0\0\x06a\0"), "a");
         assert_eq!(&*label(9, b"Q\0\0\0\x06a\0"), "retransmits a");

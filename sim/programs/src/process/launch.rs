@@ -1,12 +1,14 @@
 //! Builds the tracer's inputs that boot a node and start its commands.
 
 use super::Supervisor;
+use crate::config::CodePoints;
 use crate::config::Program;
 use crate::host::Run;
 use crate::subject::packing::inherited;
 use crate::{copy, image, placeholders, project};
 use squall::engine::units::Bytes;
 use squall::prelude::{NodeId, Ratio, Span};
+use squall_tracer::ipc::CodePoint;
 use squall_tracer::ipc::{Boot, Command, RareSites};
 use std::num::NonZeroU32;
 use std::path::Path;
@@ -89,8 +91,8 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     preemption.sync_stall = program.limits.stall_sync.map_or(0, |it| Span::from(it).as_nanos());
     preemption.step_time = program.limits.step_time.map_or(0, Span::as_nanos);
     preemption.yields_at_all_sites = program.limits.yield_at.has_all_sites();
-    boot.yield_at = program.limits.yield_at.parsed();
-    boot.preempt_at = program.limits.preempt_at.parsed();
+    boot.yield_at = parse_code_points(program.limits.yield_at);
+    boot.preempt_at = parse_code_points(program.limits.preempt_at);
     run.interleaving().prepare_boot(node, &mut boot, &run.roster);
     boot
 }
@@ -130,4 +132,24 @@ fn add_copy(boot: &mut Boot, name: &str, source: &str) -> io::Result<()> {
         boot.files.push((path, contents));
     }
     Ok(())
+}
+
+fn parse_code_points(points: CodePoints) -> Vec<CodePoint> {
+    points.places().map(|text| text.parse().expect("deserializing checks each entry")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn configuration_accepts_what_the_tracer_accepts() {
+        assert_eq!(crate::config::MAX_CPUS, squall_tracer::ipc::Limits::MAX_CPUS);
+        let parts = ["", "a", "0x", "+0x", "@", "/", " ", "\n", "+0x1f@", "123456789"];
+        for number in 0..10_000 {
+            let text = [1, 10, 100, 1000].map(|unit| parts[number / unit % 10]).concat();
+            let configured = serde_json::from_value::<CodePoints>(serde_json::json!([text]));
+            assert_eq!(configured.is_ok(), text.parse::<CodePoint>().is_ok(), "{text:?}");
+        }
+    }
 }

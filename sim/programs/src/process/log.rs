@@ -3,12 +3,17 @@
 use super::crash::CrashLog;
 use crate::config::Role;
 use crate::{preview, role_names};
+use squall::engine::class::FieldClass;
 use squall::prelude::View;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Display};
 
 /// The field names under which traces show a node's last three log lines, newest first.
-const TAIL_FIELDS: [&str; 3] = ["printed last", "printed before", "printed earlier"];
+const TAIL_FIELDS: [(&str, FieldClass); 3] = [
+    ("printed last", FieldClass::Detail),
+    ("printed before", FieldClass::Internal),
+    ("printed earlier", FieldClass::Internal),
+];
 /// The separator between log lines that are joined into a single line.
 const SEPARATOR: &str = " / ";
 
@@ -100,9 +105,9 @@ impl Log {
     }
 
     pub(super) fn view(&self, view: &mut View) {
-        view.field("prints", &self.current);
-        for (line, field) in self.tail.iter().rev().zip(TAIL_FIELDS) {
-            view.field(field, line);
+        view.classified_field("prints", FieldClass::Output, &self.current);
+        for (line, (field, class)) in self.tail.iter().rev().zip(TAIL_FIELDS) {
+            view.classified_field(field, class, line);
         }
     }
 }

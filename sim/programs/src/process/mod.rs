@@ -33,6 +33,7 @@ use crate::health;
 use crate::host::{CommandPurpose, Run};
 use deadline::Deadline;
 use log::Log;
+use squall::engine::class::{FieldClass, Topic};
 use squall::engine::scenario::fault::{AtSite, BeforeSync};
 use squall::prelude::*;
 use squall::sorted::VecMap;
@@ -59,6 +60,17 @@ pub enum Timer {
     Ended,
     /// The response to the Maelstrom service request with this number arrives.
     Service(u64),
+}
+
+impl Timer {
+    pub(crate) fn topic(&self) -> Topic {
+        match self {
+            Timer::Wake => Topic::Wake,
+            Timer::Patience => Topic::Deadline,
+            Timer::Ended => Topic::Stop,
+            Timer::Service(_) => Topic::ServiceResponse,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -153,6 +165,11 @@ impl Process {
         is_pending && matches!(self.state, State::Running)
             || self.run.cluster().has_unfinished_commands()
             || self.run.external().is_undecided(&self.run)
+    }
+
+    /// Passes `inputs` to the tracer in the node's next step, which is then due at once.
+    pub(crate) fn queue_inputs(&mut self, inputs: Vec<Input>) {
+        self.supervisor.inputs.extend(inputs);
     }
 
     /// Returns true if the program can read its standard input.
@@ -388,12 +405,12 @@ impl Process {
 
     pub(crate) fn view_status(&self, view: &mut View) {
         view.role(self.log.role);
-        view.field("ready", if self.is_ready() { "yes" } else { "no" });
+        view.readiness(self.is_ready());
         if let Some(syscall) = &self.rare_site {
             view.field(AtSite::FIELD, syscall);
         }
         if self.syncs_across_blocks {
-            view.field(BeforeSync::ACROSS_BLOCKS_FIELD, "yes");
+            view.classified_field(BeforeSync::ACROSS_BLOCKS_FIELD, FieldClass::Internal, &"yes");
         }
     }
 

@@ -5,6 +5,7 @@ use super::job::{OutputLine, describe_exit};
 use super::server::Exit;
 use super::supervisor::{Event, RESTART_DELAY};
 use super::{Process, State, Timer};
+use crate::config::Restart;
 use crate::health::{Origin, UnexpectedExit};
 use crate::host::CommandPurpose;
 use crate::{preview, sanitizers};
@@ -143,7 +144,7 @@ impl Process {
 
     fn note_printed_lines<N: Node>(&self, cx: &mut Context<'_, N>, position: usize) {
         if let Some(excerpt) = self.log.excerpt_since(position) {
-            cx.note(format_args!("prints {excerpt}"));
+            cx.note_output(&format_args!("prints {excerpt}"));
             self.run.set_last_log_line(self.id, self.log.last_line());
         }
     }
@@ -249,6 +250,18 @@ impl Process {
         }
         let is_starting = matches!(reason, "not-ready" | "crash-loop")
             || squall::current().is_some_and(|now| now.time < self.booted_at + STABLE_AFTER);
+        let has_no_policy = self.supervisor.config.restart == Restart::Never;
+        let has_dependencies = !self.supervisor.config.after.is_empty()
+            || !self.supervisor.config.after_start.is_empty();
+        if self.restarts > 0
+            && reason == "ended"
+            && is_starting
+            && has_no_policy
+            && has_dependencies
+        {
+            message += "; a restart does not wait for dependencies, so let the program retry, or \
+                        set `restart: on-failure`";
+        }
         if self.restarts > 0 && self.run.has_chaos && is_starting {
             message += &format!(
                 "; if `{0}` is not meant to survive a restart, set `budget.spare = [\"{0}\"]`",

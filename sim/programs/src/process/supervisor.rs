@@ -103,7 +103,7 @@ pub(crate) struct Supervisor {
     /// The running setup commands, drivers and final checks. Each is paired with its index for
     /// `ClusterProgress::assignment`.
     tasks: Vec<(usize, Task)>,
-    inputs: Vec<Input>,
+    pub(super) inputs: Vec<Input>,
     /// Whether a command has ended or readiness has changed since the last `take_inputs`. If so,
     /// the node wakes again immediately.
     has_changed: bool,
@@ -213,6 +213,20 @@ impl Supervisor {
             run.set_last_log_line(self.node, &crate::preview::shorten(&line.text));
         }
         self.events.extend(lines.iter().cloned().map(Event::Printed));
+    }
+
+    pub(crate) fn event_count(&self) -> usize {
+        self.events.len()
+    }
+
+    /// Returns the output lines among the unreported events from `index` on, as the log has them.
+    pub(crate) fn lines_since(&self, index: usize) -> Vec<String> {
+        let to_line = |event: &Event| match event {
+            Event::Printed(line) => Some(crate::preview::without_escapes(&line.text).to_string()),
+            Event::CommandPrinted { name, text } => Some(format!("[{name}] {text}")),
+            _ => None,
+        };
+        self.events[index..].iter().filter_map(to_line).collect()
     }
 
     /// Updates the state of all commands from a tracer response. `lines` are the lines that the
@@ -638,6 +652,8 @@ impl Supervisor {
         } else {
             ""
         };
-        run.abort(&format!("{title} on {} {}{hint}", run.roster.name(self.node), failure.problem));
+        let requests = run.health().requests.table.describe_test_errors(self.node, &run.roster);
+        let (name, problem) = (run.roster.name(self.node), &failure.problem);
+        run.abort(&format!("{title} on {name} {problem}{requests}{hint}"));
     }
 }

@@ -88,7 +88,7 @@ impl Exchange {
 
 #[derive(Default)]
 pub(crate) struct Connection {
-    opened: Time,
+    pub(super) opened: Time,
     pub(crate) is_established: bool,
     has_requests: bool,
     protocol: Protocol,

@@ -17,7 +17,7 @@ pub(crate) use transcript::is_transcribed;
 use crate::address::PROBE_ADDRESS;
 use crate::host::Run;
 use squall::prelude::{NodeId, Time};
-use squall::sorted::VecMap;
+use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{JobId, TapEnd, TapEvent};
 use std::net::{Ipv4Addr, SocketAddrV4};
 
@@ -88,6 +88,8 @@ pub(crate) struct Requests {
     /// The open connections, by node and socket.
     connections: VecMap<(NodeId, u64), (Peers, Connection)>,
     pub(crate) table: Table,
+    /// The nodes to which data was sent after the boot, except by the external client.
+    pub(crate) reached: VecSet<NodeId>,
     /// Whether a driver has established a connection.
     pub(crate) has_driver_connected: bool,
 }
@@ -113,7 +115,15 @@ impl Requests {
                 connection.is_established = true;
                 self.has_driver_connected |= peers.source == Source::Driver;
             }
-            TapEvent::Sent(bytes) => connection.feed(Side::Client, bytes, now),
+            TapEvent::Sent(bytes) => {
+                connection.feed(Side::Client, bytes, now);
+                if let Ok(server) = peers.server
+                    && !self.reached.contains(&server)
+                    && is_load(run, peers)
+                {
+                    self.reached.insert(server);
+                }
+            }
             TapEvent::Received(bytes) => connection.feed(Side::Server, bytes, now),
             TapEvent::Ended(end) => connection.close(*end, now),
         }
@@ -122,7 +132,9 @@ impl Requests {
             self.table.record(*peers, exchange, Some(now));
         }
         if matches!(event, TapEvent::Ended(_)) {
-            self.remove(key);
+            // After an overflow the connection is still open, but no longer observed.
+            let is_closed = !matches!(event, TapEvent::Ended(TapEnd::Overflow));
+            self.remove(key, is_closed.then_some(now));
         }
     }
 
@@ -136,14 +148,17 @@ impl Requests {
     /// Adds the requests that are still open to the table, and returns it.
     pub(crate) fn finish(&mut self) -> Table {
         while let Some(key) = self.connections.keys().next().copied() {
-            self.remove(key);
+            self.remove(key, None);
         }
         std::mem::take(&mut self.table)
     }
 
-    fn remove(&mut self, key: (NodeId, u64)) {
+    fn remove(&mut self, key: (NodeId, u64), ended: Option<Time>) {
         let Some((peers, connection)) = self.connections.remove(&key) else { return };
         debug_assert!(connection.ended.is_empty(), "ended exchanges are recorded at once");
+        if connection.is_established && peers.source == Source::Program {
+            self.table.connections.push((peers, connection.opened, ended));
+        }
         for exchange in connection.pending {
             self.table.record(peers, exchange, None);
         }
@@ -165,4 +180,13 @@ impl Requests {
         let server = server.filter(|it| !it.is_client()).ok_or(*to.ip());
         Some(Peers { server, port: to.port(), client, source })
     }
+}
+
+/// Returns false for what a program sends to its own node, or while it starts.
+fn is_load(run: &Run, peers: &Peers) -> bool {
+    let cluster = run.cluster();
+    peers.source != Source::Program
+        || peers.server != Ok(peers.client)
+            && !cluster.is_in_prelude()
+            && cluster.readiness(peers.client) != Some(false)
 }

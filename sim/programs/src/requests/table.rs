@@ -47,11 +47,26 @@ pub(crate) struct Sample {
     pub(crate) is_long_poll: bool,
     /// Whether the request matches a pattern in the server's `routes` setting.
     pub(crate) is_named: bool,
+    /// Present if the name of the route differs from the request's path.
+    pub(crate) literal: Option<Box<Literal>>,
+}
+
+/// The actual path of a request whose route stands for several paths.
+#[derive(Debug)]
+pub(crate) struct Literal {
+    pub(crate) route: Route,
+    /// The request, if it is an HTTP/1 `GET`.
+    pub(crate) get: Option<Vec<u8>>,
 }
 
 impl Sample {
     pub(crate) fn has_succeeded(&self) -> bool {
         self.ended.is_some() && self.status == Status::Succeeded
+    }
+
+    /// Returns the client error, server error or connection failure in which the request ended.
+    pub(crate) fn error(&self) -> Option<&str> {
+        if let Status::Rejected(error) = &self.status { Some(error) } else { self.failure() }
     }
 
     pub(crate) fn failure(&self) -> Option<&str> {
@@ -71,6 +86,9 @@ pub(crate) struct Table {
     pub(crate) rows: VecMap<(Peers, Route), Row>,
     /// The values of `long_polls` and of `routes` for each node.
     pub(crate) patterns: VecMap<NodeId, [Vec<String>; 2]>,
+    /// When each connection of a program was opened, and when it ended. Only those that were
+    /// established are listed.
+    pub(crate) connections: Vec<(Peers, Time, Option<Time>)>,
     names: VecMap<u16, VecSet<String>>,
 }
 
@@ -81,12 +99,20 @@ impl Table {
         let [is_long_poll, is_named] = patterns.map_or([false; 2], |lists| {
             lists.each_ref().map(|list| list.iter().any(|it| matches_pattern(route.name(), it)))
         });
+        let mut literal = None;
         if let Route::Named(line) = &mut route {
-            *line = self.name_route(peers.port, line);
+            let name = self.name_route(peers.port, line);
+            let path = line.split('?').next().unwrap_or(line);
+            let is_judged = is_named || matches!(peers.source, Source::Driver | Source::FinalCheck);
+            if is_judged && path != name {
+                literal =
+                    Some(Box::new(Literal { route: Route::Named(path.into()), get: get.clone() }));
+            }
+            *line = name;
         }
         let is_served =
             is_truncated || status == Status::Succeeded && ended.or(last_data).is_some();
-        let sample = Sample { sent, ended, status, is_served, is_long_poll, is_named };
+        let sample = Sample { sent, ended, status, is_served, is_long_poll, is_named, literal };
         debug_assert!(ended.is_none_or(|at| sent <= at), "{sample:?} ends before it begins");
         let row = self.rows.entry((peers, route)).or_default();
         if sample.has_succeeded() && !is_long_poll {
@@ -131,6 +157,16 @@ impl Table {
         found
     }
 
+    /// Lists a few errors that the ordinary tests on `node` have received, as a message suffix.
+    pub(crate) fn describe_test_errors(&self, node: NodeId, roster: &Roster) -> String {
+        let rows = self.rows.keys().zip(self.stats(roster));
+        let own = rows.filter(|((it, _), _)| it.client == node && it.source == Source::Test);
+        let describe = |(_, it): (_, RouteStats)| {
+            Some(format!("; `{}` to {}:{} got {}", it.route, it.server, it.port, it.last_error?))
+        };
+        own.filter_map(describe).take(3).collect()
+    }
+
     pub(crate) fn stats(&self, roster: &Roster) -> Vec<RouteStats> {
         let summarize = |((peers, route), row): (&(Peers, Route), &Row)| RouteStats {
             client: roster.name(peers.client),
@@ -158,10 +194,10 @@ pub(crate) fn count_samples(samples: &[Sample]) -> RouteStats {
             (Status::Rejected(_), _) => stats.rejected += 1,
             (Status::Failed(_), _) => stats.failed += 1,
         }
-        if let Status::Rejected(error) | Status::Failed(error) = &sample.status
-            && (stats.failed == 0 || sample.failure().is_some())
-        {
-            stats.last_error = Some(error.clone());
+        let Some(error) = sample.error() else { continue };
+        stats.errors.record(error);
+        if stats.failed == 0 || sample.failure().is_some() {
+            stats.last_error = Some(error.to_string());
         }
     }
     latencies.sort_unstable();

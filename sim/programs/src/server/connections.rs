@@ -5,13 +5,19 @@ use super::{Operation, Program, Service, Shared};
 use crate::address::{address_of, connection_id, connection_owner};
 use crate::client::http::ParseError;
 use crate::client::{BuiltInClient, Outcome};
+use crate::config::kind_of;
 use crate::preview;
 use crate::process::Process;
+use crate::redirect::LOCAL_HOSTS;
+use crate::workloads::declared::Hop;
 use crate::workloads::{DeclaredWorkload, WorkloadModel};
 use squall::prelude::{Context, NodeId, Process as ClientProcess, Request};
 use squall::sorted::VecMap;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input};
 use std::collections::VecDeque;
+
+/// The bytes of a declared request, after the redirects that led to it.
+type Encoded = (Hop, Vec<u8>);
 
 pub(super) struct Connections {
     pub(super) client: &'static dyn BuiltInClient,
@@ -28,6 +34,9 @@ struct Connection {
     pending: VecDeque<Request<Service>>,
     /// The declared operation that awaits a response. Such operations are never pipelined.
     declared: Option<Request<WorkloadModel>>,
+    hop: Hop,
+    /// The request to which `declared` has been redirected, until it is sent.
+    redirected: Option<Encoded>,
     /// The start of a response whose remaining bytes have not arrived yet.
     received: Vec<u8>,
     last_answered: Option<Operation>,
@@ -72,12 +81,12 @@ impl Connections {
     pub(super) fn send_declared(
         &mut self,
         request: &Request<WorkloadModel>,
-        bytes: Vec<u8>,
+        (hop, bytes): Encoded,
         shared: &Shared,
     ) -> Vec<Input> {
         let mut inputs = Vec::new();
         let (id, connection) = self.connect(request.process, shared, &mut inputs);
-        connection.declared = Some(request.clone());
+        (connection.declared, connection.hop) = (Some(request.clone()), hop);
         inputs.push(Input::Client(id, ClientAction::Send(bytes)));
         inputs
     }
@@ -128,16 +137,18 @@ impl Connections {
         &mut self,
         cx: &mut Context<'_, Program>,
         (id, event): &(ClientId, ClientEvent),
-        process: &Process,
+        process: &mut Process,
         shared: &Shared,
     ) {
         let Some(connection) = self.open.get_mut(id) else { return };
+        let mut redirect = None;
         match event {
             ClientEvent::Connected => connection.is_established = true,
             ClientEvent::Dropped => connection.is_dropped = true,
             ClientEvent::Data(bytes) => {
                 connection.received.extend_from_slice(bytes);
                 connection.deliver_responses(cx, self.client, process, shared);
+                redirect = connection.take_redirect();
                 connection.check_unsolicited(self.client, process);
                 if connection.is_closing {
                     self.ids.retain(|_, other| other != id);
@@ -149,6 +160,7 @@ impl Connections {
                     cx.note(format_args!("port {} refuses the connection", self.port));
                 }
                 connection.deliver_responses(cx, self.client, process, shared);
+                redirect = connection.take_redirect();
                 // If the connection was never established, the server cannot have received the
                 // requests, so they are safe to retry.
                 let outcome = if connection.is_established {
@@ -163,10 +175,18 @@ impl Connections {
                 self.ids.retain(|_, other| other != id);
             }
         }
+        if let Some((request, next)) = redirect {
+            process.queue_inputs(self.send_declared(&request, next, shared));
+        }
     }
 }
 
 impl Connection {
+    fn take_redirect(&mut self) -> Option<(Request<WorkloadModel>, Encoded)> {
+        let next = self.redirected.take()?;
+        Some((self.declared.take()?, next))
+    }
+
     fn deliver_responses(
         &mut self,
         cx: &mut Context<'_, Program>,
@@ -214,7 +234,7 @@ impl Connection {
             self.is_closing = true;
             return;
         };
-        let outcome = match declared.decode(client, request, &self.received, self.is_closed) {
+        let mut outcome = match declared.decode(client, request, &self.received, self.is_closed) {
             Ok((outcome, is_reusable)) => {
                 self.is_closing |= !is_reusable;
                 outcome
@@ -225,7 +245,25 @@ impl Connection {
             Err(ParseError::Incomplete) => Outcome::RetryElsewhere,
         };
         let response = std::mem::take(&mut self.received);
+        if matches!(outcome, Outcome::Unknown) {
+            // Requests name the host `localhost`, without a port.
+            let is_own_server = |host: &str, port| {
+                (LOCAL_HOSTS.contains(&host) || host == kind_of(process.id, &process.run.roster))
+                    && (port == 80 || Some(port) == process.run.client_port(process.id))
+            };
+            self.redirected =
+                declared.follow_redirect(request, &response, &self.hop, &is_own_server);
+            if self.redirected.is_some() {
+                return;
+            }
+        }
+        if self.hop.is_see_other && matches!(outcome, Outcome::Refused | Outcome::RetryElsewhere) {
+            outcome = Outcome::Unknown;
+        }
         if !response.is_empty() {
+            if !matches!(outcome, Outcome::Done(_)) {
+                declared.record_error(request, &response);
+            }
             shared.errors.record(process, &outcome, &response);
         }
         if let Outcome::Malformed(expected) = outcome {

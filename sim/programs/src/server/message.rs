@@ -3,6 +3,7 @@
 use super::Service;
 use crate::preview::Labels;
 use crate::workloads::WorkloadModel;
+use squall::engine::class::{EventClass, Topic};
 use squall::prelude::*;
 use squall_tracer::ipc::{Packet, SegmentKind};
 use std::fmt::{self, Debug};
@@ -109,6 +110,14 @@ impl Message {
         }
     }
 
+    pub(crate) fn class(&self) -> EventClass {
+        match self {
+            Message::Said(Said(Content::Segments(packets, labels))) => classify(packets, labels),
+            Message::Packet(Bytes(packets)) => classify(packets, &Labels::default()),
+            Message::Said(_) | Message::Ask(_) | Message::Answer(_) => EventClass::default(),
+        }
+    }
+
     pub(super) fn kind(&self) -> &'static str {
         let packets = match self {
             Message::Said(Said(Content::Segments(packets, _))) => packets,
@@ -145,6 +154,18 @@ fn segment_kind(packet: &Packet) -> Option<SegmentKind> {
         Packet::Tcp(segment) => Some(segment.kind()),
         _ => None,
     }
+}
+
+fn classify(packets: &[Packet], labels: &Labels) -> EventClass {
+    let class_of = |(index, packet)| match (packet, segment_kind(packet)) {
+        (&Packet::PortUnreachable { .. }, _) => EventClass::default(),
+        (_, Some(SegmentKind::Ack)) => Topic::Ack.into(),
+        (_, Some(SegmentKind::Syn)) => Topic::Connect.into(),
+        (_, Some(SegmentKind::SynAck | SegmentKind::Fin)) => Topic::Handshake.into(),
+        (_, Some(SegmentKind::Reset)) => Topic::Reset.into(),
+        _ => labels.class(index, packet),
+    };
+    packets.iter().enumerate().map(class_of).fold(Topic::Ack.into(), EventClass::followed_by)
 }
 
 /// Formats packets. ACKs are shown only if there is nothing else.

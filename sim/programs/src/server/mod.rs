@@ -23,7 +23,7 @@ use crate::workloads::{self, DeclaredWorkload, Generator};
 use crate::{assertions, role_names};
 use responses::ClientErrors;
 use squall::engine::plan::Plan;
-use squall::engine::processes::Processes;
+use squall::engine::processes::{Processes, TryContext};
 use squall::engine::scenario::schema::{TableDoc, config_key_docs};
 use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::scenario::{Document, Scenario};
@@ -92,6 +92,7 @@ impl Protocol for Programs {
     const LINKS: Links = Links::Stream;
     const PROCESSES: Option<Processes<Self>> = Some(
         Processes::<Self>::new(Program::is_starting, || Timer::Wake)
+            .with_classes(Message::class, Timer::topic)
             .with_probes(Operation::class, Operation::probe),
     );
 
@@ -158,6 +159,14 @@ pub(crate) trait ServerProtocol: Protocol<Node = Program, Config = Config> {
         _index: usize,
     ) -> OperationOf<Self> {
         operation
+    }
+
+    fn next_declared_try(
+        _: &Shared,
+        _: &HistoryOf<Self>,
+        _: TryContext,
+    ) -> Option<(Time, OperationOf<Self>)> {
+        None
     }
 
     fn with_history_checks(properties: Properties<Self>, _: Rc<Shared>) -> Properties<Self> {
@@ -315,6 +324,18 @@ impl<P: ServerProtocol> ProgramProtocol for P {
         index: usize,
     ) -> OperationOf<P> {
         P::complete_final(shared, operation, client, index)
+    }
+
+    fn declared_workload(shared: &Shared) -> Option<&DeclaredWorkload> {
+        shared.declared.as_deref()
+    }
+
+    fn next_try(
+        shared: &Shared,
+        history: &HistoryOf<P>,
+        context: TryContext,
+    ) -> Option<(Time, OperationOf<P>)> {
+        P::next_declared_try(shared, history, context)
     }
 
     fn take_last_error(shared: &Shared) -> Option<String> {

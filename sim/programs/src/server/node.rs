@@ -12,6 +12,7 @@ use crate::preview;
 use crate::process::{Process, StdoutUse, Timer};
 use crate::workloads::declared::Attempt;
 use crate::workloads::{DeclaredWorkload, WorkloadModel};
+use squall::engine::class::FieldClass;
 use squall::engine::digest::FixedHasher;
 use squall::prelude::*;
 use squall_tracer::ipc::{ClientEvent, Connection, Input};
@@ -96,7 +97,7 @@ impl Program {
                 if let (_, ClientEvent::Data(bytes)) = event {
                     bytes.hash(&mut self.sent);
                 }
-                connections.on_event(cx, event, &self.process, &self.shared);
+                connections.on_event(cx, event, &mut self.process, &self.shared);
             }
         }
         self.process.finish(cx, &response, &lines);
@@ -159,7 +160,7 @@ impl Program {
             ClientTransport::BuiltIn(connections) => {
                 let bytes = declared.encode(connections.client, request, &args);
                 cx.note(format_args!("sends {}", preview::describe(&bytes)));
-                connections.send_declared(request, bytes, &self.shared)
+                connections.send_declared(request, (Default::default(), bytes), &self.shared)
             }
             ClientTransport::Lines(requests) => {
                 vec![self.process.stdin_line(requests.workload.add_declared(request, args))]
@@ -241,10 +242,14 @@ impl Node for Program {
             ClientTransport::BuiltIn(connections) => connections.count(),
             ClientTransport::Lines(_) => 0,
         };
-        view.field("clients", clients);
-        view.field("connections", self.describe_connections());
+        view.classified_field("clients", FieldClass::Detail, &clients);
+        view.classified_field("connections", FieldClass::Internal, &self.describe_connections());
         self.process.view_log(view);
-        view.field("hash of sent bytes", format_args!("{:016x}", self.sent.finish()));
+        view.classified_field(
+            "hash of sent bytes",
+            FieldClass::Internal,
+            &format_args!("{:016x}", self.sent.finish()),
+        );
     }
 
     /// Packets bypass the engine's reliable sessions, because the tracer implements TCP itself.

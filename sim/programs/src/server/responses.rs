@@ -10,7 +10,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 /// The errors that servers returned to clients during a run.
 #[derive(Default)]
 pub(super) struct ClientErrors {
-    /// The first response that refused an operation.
+    /// The first response that refused an operation, or was a Redis error.
     first_refusal: OnceCell<String>,
     /// The server's name and the bytes of the last response that was not a success.
     last: RefCell<Option<(String, Vec<u8>)>>,
@@ -24,7 +24,8 @@ impl ClientErrors {
         if !matches!(outcome, Outcome::Malformed(_)) {
             self.has_valid_response.set(true);
         }
-        if matches!(outcome, Outcome::Refused) {
+        let is_resp_error = matches!(outcome, Outcome::Unknown) && response.starts_with(b"-");
+        if is_resp_error || matches!(outcome, Outcome::Refused) {
             self.first_refusal.get_or_init(|| describe(server, response));
         }
         if !matches!(outcome, Outcome::Done(_)) {

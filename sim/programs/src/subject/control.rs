@@ -2,47 +2,204 @@
 //!
 //! The subject does this before it reports an outage, so every command gets the same verdict.
 
-use super::plan_config::STRACE_KEY;
-use crate::health::{Findings, Topic};
+use super::packing;
+use crate::health::{Comparison, Findings, LateFailure, Links, Suspect, Topic};
 use squall::engine::plan::Plan;
-use squall::engine::run::Outcome;
-use squall::engine::subject::PlanError;
-use squall::prelude::{Span, Time};
+use squall::engine::run::{Ending, Outcome};
+use squall::engine::scenario::Waiver;
+use squall::engine::scenario::tables::Denial;
+use squall::engine::sim::StuckLink;
+use squall::engine::subject::{PlanError, PlanKey, ProgramPlan};
+use squall::prelude::{PropertyFailure, Span, Time};
+use std::sync::{Arc, Mutex, PoisonError};
 
 /// Extra time for a control run, to see whether a program exits even without faults. If it does,
 /// the program is a job rather than a service, and the faults only made it exit early.
 const JOB_ALLOWANCE: Span = Span::secs(120);
+/// The shortest final window on which a stuck link becomes a violation. Shrinking cuts the calm.
+const MIN_WINDOW: Span = Span::secs(10);
+/// How many shared controls a process keeps.
+const MAX_SHARED: usize = 16;
 
-/// Runs a plan, and returns the checks that passed.
-type Runner<'a> = &'a dyn Fn(&Plan) -> Result<Vec<Topic>, PlanError>;
+/// Runs a plan. Each of the named operations gets a round of tries from the given time on.
+type Runner<'a> = &'a dyn Fn(&Plan, &[(String, Time)]) -> Result<Findings, PlanError>;
 
-/// Reports a suspected failure as a violation if its check passes in a rerun without faults.
-/// Otherwise the failure is only a warning.
+/// Compares a run with its control, as far as its findings require.
 pub(super) fn judge(
     plan: &Plan,
-    findings: Findings,
+    mut findings: Findings,
     outcome: &mut Outcome,
     run: Runner<'_>,
 ) -> Result<(), PlanError> {
-    let Findings { suspects, has_faults, .. } = findings;
-    let length = outcome.simulated.since(Time::ZERO);
-    let mut passed = Vec::new();
-    if has_faults && !suspects.is_empty() {
-        passed = run(&without_faults(plan, length))?;
+    check_pointers(plan, &findings, run)?;
+    // The workload of a control must end when that of the run did, so that both try the operations
+    // on a similar state. All other suspects need a control with a longer calm.
+    let is_declared = |it: &Suspect| matches!(it.topic, Topic::Operation(..) | Topic::UniqueIds(_));
+    let (declared, others): (Vec<_>, Vec<_>) = findings.suspects.drain(..).partition(is_declared);
+    for (suspects, length) in
+        [(declared, Span::ZERO), (others, outcome.simulated.since(Time::ZERO))]
+    {
+        if !suspects.is_empty() && outcome.violation().is_none() {
+            judge_suspects(plan, length, suspects, &findings, outcome, run)?;
+        }
     }
-    for suspect in suspects {
-        let mut needs_faults = passed.contains(&suspect.topic);
-        if needs_faults && matches!(suspect.topic, Topic::Service(_)) {
-            let longer = without_faults(plan, length + JOB_ALLOWANCE);
-            needs_faults = run(&longer)?.contains(&suspect.topic);
-        }
-        if needs_faults {
-            suspect.confirm(outcome);
-            break;
-        }
-        suspect.dismiss(outcome);
+    if outcome.ending == Ending::Passed && findings.has_faults {
+        judge_links(plan, &findings.links, outcome, run)?;
     }
     Ok(())
+}
+
+/// Rejects a JSON pointer that matches no successful response, with or without faults.
+fn check_pointers(plan: &Plan, findings: &Findings, run: Runner<'_>) -> Result<(), PlanError> {
+    // The few operations of a shrunk plan say nothing about the scenario.
+    if findings.unmatched_pointers.is_empty() || plan.operations.is_some() {
+        return Ok(());
+    }
+    let control =
+        if findings.has_faults { &run(&without_faults(plan, Span::ZERO), &[])? } else { findings };
+    let is_own = |key: &String| findings.unmatched_pointers.iter().any(|it| it.0 == *key);
+    match control.unmatched_pointers.iter().find(|it| is_own(&it.0)) {
+        Some((key, problem)) => Err(PlanError(format!("{}: {key}: {problem}", plan.name))),
+        None => Ok(()),
+    }
+}
+
+/// Reports the first suspect that a control of `length` confirms as the run's violation.
+fn judge_suspects(
+    plan: &Plan,
+    length: Span,
+    suspects: Vec<Suspect>,
+    findings: &Findings,
+    outcome: &mut Outcome,
+    run: Runner<'_>,
+) -> Result<(), PlanError> {
+    let round_of = |it: &Suspect| match &it.topic {
+        Topic::Operation(name, _, start) => Some((name.clone(), *start)),
+        _ => None,
+    };
+    let rounds: Vec<_> = suspects.iter().filter_map(round_of).collect();
+    let control =
+        if findings.has_faults { &run(&without_faults(plan, length), &rounds)? } else { findings };
+    for suspect in suspects {
+        let mut comparison = control.judge(&suspect.topic);
+        if comparison == Comparison::Confirmed && matches!(suspect.topic, Topic::Service(_)) {
+            let longer = without_faults(plan, length + JOB_ALLOWANCE);
+            comparison = run(&longer, &[])?.judge(&suspect.topic);
+        }
+        match comparison {
+            Comparison::Confirmed if findings.has_faults => {
+                let stuck = findings.links.find_stuck(&control.links, plan.seed);
+                suspect.confirm(&stuck, outcome);
+                record_stuck(stuck, outcome);
+                break;
+            }
+            Comparison::Inconclusive => {}
+            _ => suspect.dismiss(outcome),
+        }
+    }
+    Ok(())
+}
+
+/// Warns about the links that are stuck at the end of a run that has passed.
+fn judge_links(
+    plan: &Plan,
+    links: &Links,
+    outcome: &mut Outcome,
+    run: Runner<'_>,
+) -> Result<(), PlanError> {
+    let code = Waiver::StuckLinks;
+    if plan.checks.allows(code.name()) {
+        return Ok(());
+    }
+    if plan.checks.deny().contains(&Denial::Code(code)) {
+        return require_links(plan, links, outcome, run);
+    }
+    // Seeds that vary their settings share no control, so they need a stronger suspicion. The
+    // warnings of a candidate that the shrinker has shortened are never shown.
+    if !links.is_suspicious(plan.varied.is_empty())
+        || ProgramPlan(plan).has(PlanKey::OriginalDuration)
+    {
+        return Ok(());
+    }
+    // A control with another seed may fail to start, which says nothing about this run.
+    let Ok(control) = shared_links(plan, run) else { return Ok(()) };
+    let stuck = links.find_stuck(&control, plan.seed);
+    if let Some((first, others)) = stuck.split_first() {
+        let mut sentence = first.sentence.clone();
+        sentence
+            .extend(others.iter().map(|it| format!("; also `{}` to `{}`", it.client, it.server)));
+        outcome.oversights.push(crate::assertions::warning(code.name(), sentence));
+    }
+    record_stuck(stuck, outcome);
+    Ok(())
+}
+
+/// Reports a violation if a link is still stuck when the run gets `recovers_within` as extra time.
+fn require_links(
+    plan: &Plan,
+    links: &Links,
+    outcome: &mut Outcome,
+    run: Runner<'_>,
+) -> Result<(), PlanError> {
+    let Some(limit) = crate::external::recovery_limit(plan) else { return Ok(()) };
+    let window = plan.scenario.calm.max(MIN_WINDOW);
+    if links.window >= window / 2
+        && (!links.is_suspicious(true)
+            || links.find_stuck(&shared_links(plan, run)?, plan.seed).is_empty())
+    {
+        return Ok(());
+    }
+    let calm_start = outcome.simulated.since(Time::ZERO).saturating_sub(links.window);
+    let control = without_faults(plan, calm_start + limit + window);
+    let longer =
+        Plan { faults: plan.faults.clone(), overrides: plan.overrides.clone(), ..control.clone() };
+    let mut links = run(&longer, &[])?.links;
+    links.window = links.window.min(window);
+    if !links.is_suspicious(true) {
+        return Ok(());
+    }
+    let stuck = links.find_stuck(&run(&control, &[])?.links, plan.seed);
+    if let Some(StuckLink { client, server, sentence, .. }) = stuck.first() {
+        let sentence =
+            format!("{sentence}; that lasts beyond `checks.recovers_within`, which is {limit}");
+        let failure = PropertyFailure::new("stuck-link", sentence);
+        LateFailure { property: "serves", cause: format!("{client} to {server}"), failure }
+            .apply(outcome);
+    }
+    record_stuck(stuck, outcome);
+    Ok(())
+}
+
+fn record_stuck(stuck: Vec<StuckLink>, outcome: &mut Outcome) {
+    let mut observations = outcome.stats.observations();
+    observations.stuck_links = stuck;
+    outcome.stats.set_observations(&observations);
+}
+
+/// Returns the links of the control with seed 0. All plans with the same settings share that run,
+/// which depends on nothing else, so no result depends on which of them came first.
+fn shared_links(plan: &Plan, run: Runner<'_>) -> Result<Links, PlanError> {
+    type Slot = Arc<Mutex<Option<Links>>>;
+    static SHARED: Mutex<Vec<(Plan, Slot)>> = Mutex::new(Vec::new());
+    let control =
+        Plan { seed: 0, network_seed: None, reseed: None, ..without_faults(plan, Span::ZERO) };
+    // An archive needs the files that the control uses.
+    if packing::is_recording() {
+        return Ok(run(&control, &[])?.links);
+    }
+    let slot = {
+        let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
+        let index = shared.iter().position(|(other, _)| *other == control);
+        let slot = index.map(|index| shared.remove(index).1).unwrap_or_default();
+        shared.insert(0, (control.clone(), slot.clone()));
+        shared.truncate(MAX_SHARED);
+        slot
+    };
+    let mut links = slot.lock().unwrap_or_else(PoisonError::into_inner);
+    if links.is_none() {
+        *links = Some(run(&control, &[])?.links);
+    }
+    Ok(links.clone().unwrap_or_default())
 }
 
 /// Returns the plan of the control run. It lasts `length`, including any extension of the original
@@ -54,7 +211,7 @@ fn without_faults(plan: &Plan, length: Span) -> Plan {
     control.scenario.calm += extension;
     if let Some(config) = control.config.as_object_mut() {
         config.remove("keep");
-        config.remove(STRACE_KEY);
+        config.remove(PlanKey::Strace.name());
     }
     control
 }

@@ -6,7 +6,7 @@ use crate::host::{ProgramHost, ProgramProtocol, Run, branch, can_lose_power, dum
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::inspection::{Inspection, InspectionAction, InspectionRequest, StoppedRun};
 use squall::engine::plan::Plan;
-use squall::engine::subject::{OutputPaths, PlanError, ProtocolSubject};
+use squall::engine::subject::{OutputPaths, PlanError, ProtocolSubject, RunOptions};
 use squall::prelude::*;
 use std::rc::Rc;
 
@@ -14,24 +14,25 @@ pub(super) fn inspect<P: ProgramProtocol>(
     subject: &ProtocolSubject<P>,
     plan: &Plan,
     request: &InspectionRequest,
-    tracker: Option<Rc<dyn HandlerTracker>>,
+    options: &mut RunOptions<'_>,
 ) -> Result<Inspection, PlanError> {
+    let tracker = options.tracker.clone();
     let mut paths = OutputPaths::default();
     let mut act = |run: &Run, config: &Config, stopped: &mut dyn StoppedRun| {
         perform(run, config, stopped, request)
     };
     let InspectionAction::Dump(target) = &request.action else {
-        let started = start_run::<P>(plan, &paths, Purpose::Verdict, tracker.as_ref())?;
+        let started = start_run::<P>(plan, &paths, Purpose::Verdict, options)?;
         return stop(subject, started, request, tracker, &mut act);
     };
     paths.cores = Some(target.clone());
-    let started = start_run::<P>(plan, &paths, Purpose::Dump, tracker.as_ref())?;
+    let started = start_run::<P>(plan, &paths, Purpose::Dump, options)?;
     let mut dump = stop(subject, started, request, tracker.clone(), &mut act)?;
     // A dump makes the tracer track unsynced data, which it otherwise skips if the plan has no
     // power loss. Rerun without the dump to check that the tracking did not change the run.
     if !can_lose_power(&plan.faults) {
         let paths = OutputPaths::default();
-        let started = start_run::<P>(plan, &paths, Purpose::Verdict, tracker.as_ref())?;
+        let started = start_run::<P>(plan, &paths, Purpose::Verdict, options)?;
         let original = stop(subject, started, request, tracker, &mut |_, _, stopped| {
             Ok(Inspection::new(stopped))
         })?;

@@ -11,13 +11,13 @@ mod plan_config;
 mod unused_properties;
 
 use crate::assertions::Assertions;
-use crate::config::Config;
+use crate::config::{Config, declared_needs};
 use crate::host::{ProgramHost, ProgramProtocol, Run, coverage, dumps, prelude};
 use crate::validate::InvalidSetting;
 use crate::workloads::declared;
 use crate::{doctor, health, image, needs, project, test_templates, validate_commands};
 use checksums::Checksums;
-use plan_config::{CHECKSUMS_KEY, SplitPlan, TEST_COMMANDS_KEY, declared_needs};
+use plan_config::SplitPlan;
 use serde_json::Value;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::inspection::{Inspection, InspectionRequest};
@@ -28,8 +28,8 @@ use squall::engine::scenario::schema::{KeyDoc, TableDoc};
 use squall::engine::scenario::{Document, ProtocolInfo, Roster, Scenario, ScenarioError};
 use squall::engine::sim::ProtocolWarning;
 use squall::engine::subject::{
-    Capabilities, Finding, OutputPaths, PlanError, ProgramCommand, ProtocolSubject, RunOptions,
-    RunOutput, Subject,
+    Capabilities, Finding, OutputPaths, PlanError, PlanKey, ProgramCommand, ProtocolSubject,
+    RunOptions, RunOutput, Subject,
 };
 use squall::prelude::*;
 use squall_tracer::ipc::CoreSettings;
@@ -148,13 +148,14 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             return subject.run_with(plan, options);
         }
         let _files = project::enter(&plan.config)?;
-        let tracker = options.tracker.clone();
+        let (tracker, handles) = (options.tracker.clone(), options.handles.clone());
         let (mut output, findings, assertions) = self.run_once(plan, options, Purpose::Verdict)?;
         let outcome = &mut output.report.outcome;
-        let judged = control::judge(plan, findings, outcome, &|control| {
+        let judged = control::judge(plan, findings, outcome, &|control, rounds| {
             let mut options = RunOptions::default();
             options.tracker.clone_from(&tracker);
-            Ok(self.run_once(control, options, Purpose::Control)?.1.passed)
+            options.handles.clone_from(&handles);
+            Ok(self.run_once(control, options, Purpose::Control(rounds))?.1)
         });
         judged.or_else(|error| assertions.failed.absorb_error(error, outcome))?;
         assertions.failed.conclude(outcome);
@@ -168,10 +169,19 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         request: &InspectionRequest,
         tracker: Option<Rc<dyn HandlerTracker>>,
     ) -> Result<Inspection, PlanError> {
+        self.inspect_with(plan, request, RunOptions::default().with_tracker(tracker))
+    }
+
+    fn inspect_with(
+        &self,
+        plan: &Plan,
+        request: &InspectionRequest,
+        mut options: RunOptions<'_>,
+    ) -> Result<Inspection, PlanError> {
         let _files = project::enter(&plan.config)?;
         match workload_subject::<P>(plan) {
-            Some(subject) => subject.inspect(plan, request, tracker),
-            None => inspect::inspect(&self.0, plan, request, tracker),
+            Some(subject) => subject.inspect_with(plan, request, options),
+            None => inspect::inspect(&self.0, plan, request, &mut options),
         }
     }
 
@@ -260,12 +270,14 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
     fn run_once(
         &self,
         plan: &Plan,
-        options: RunOptions<'_>,
-        purpose: Purpose,
+        mut options: RunOptions<'_>,
+        purpose: Purpose<'_>,
     ) -> Result<(RunOutput, health::Findings, Rc<Assertions>), PlanError> {
         let StartedRun { plan, config, programs, run } =
-            start_run::<P>(plan, &options.output_paths, purpose, options.tracker.as_ref())?;
-        let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
+            start_run::<P>(plan, &options.output_paths.clone(), purpose, &mut options)?;
+        let shared = P::shared_state(&plan, &config);
+        prepare_recovery(&run, P::declared_workload(&shared), purpose);
+        let host = ProgramHost::<P>::new(run.clone(), shared);
         let tracker = options.tracker.clone();
         let mut output = self.0.run_on(&plan, options, host)?;
         if purpose == Purpose::Verdict {
@@ -322,12 +334,26 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Purpose {
+enum Purpose<'a> {
     Verdict,
-    /// The run repeats an earlier run without its faults.
-    Control,
+    /// The run repeats an earlier run without its faults, and tries these operations.
+    Control(&'a [(String, Time)]),
     /// The run ends by dumping the nodes' durable files, and the core files of failed programs.
     Dump,
+}
+
+/// Tells the load of a run which rules of recovery apply, and whether the run is a control.
+fn prepare_recovery(
+    run: &Run,
+    declared: Option<&declared::DeclaredWorkload>,
+    purpose: Purpose<'_>,
+) {
+    if !run.compares_recovery {
+        declared.inspect(|it| it.has_old_rules.set(true));
+    } else if let Purpose::Control(rounds) = purpose {
+        run.external().end_as_planned();
+        declared.inspect(|it| it.schedule_rounds(rounds));
+    }
 }
 
 /// A run that has been started and has reached time 0.
@@ -342,8 +368,8 @@ struct StartedRun<P: ProgramProtocol> {
 fn start_run<P: ProgramProtocol>(
     plan: &Plan,
     paths: &OutputPaths,
-    purpose: Purpose,
-    tracker: Option<&Rc<dyn HandlerTracker>>,
+    purpose: Purpose<'_>,
+    options: &mut RunOptions<'_>,
 ) -> Result<StartedRun<P>, PlanError> {
     moving::check_architecture(plan)?;
     require_installed(check_needs(plan))?;
@@ -372,15 +398,15 @@ fn start_run<P: ProgramProtocol>(
         cores
     });
     debug_assert!(purpose != Purpose::Dump || cores.is_some(), "a dump needs a directory");
-    let run = Rc::new(Run::start(&plan, &programs, tracing, cores, P::STDOUT)?);
+    let run = Rc::new(Run::start(&plan, &programs, tracing, cores, P::STDOUT, &options.handles)?);
     run.interleaving().script = delay_script;
     test_templates::validate(&test_commands, &run.roster).map_err(PlanError)?;
     run.cluster().add_test_commands(&test_commands, plan.seed, &run.roster);
-    if let Some(tracker) = tracker {
+    if let Some(tracker) = &options.tracker {
         run.connect_tracker(tracker);
     }
     if run.has_prelude {
-        prelude::run(&run, &plan, &programs, tracker.map(|it| &**it));
+        prelude::run(&run, &plan, &programs, options);
     }
     if let Some(error) = run.error() {
         return Err(error);
@@ -422,7 +448,7 @@ fn check_restart_images(base: &Config, overridden: &Config) -> Result<(), String
 }
 
 fn check_needs(plan: &Plan) -> Vec<Finding> {
-    declared_needs(&plan.config).iter().map(|(name, need)| need.finding(name)).collect()
+    declared_needs(&plan.config).iter().map(|(name, need)| needs::finding(need, name)).collect()
 }
 
 fn require_installed(needs: Vec<Finding>) -> Result<(), PlanError> {
@@ -510,15 +536,18 @@ fn resolve_host_files<P: ProgramProtocol>(
     let test_commands = test_templates::discover(scenario, &programs)?;
     if !test_commands.is_empty() || test_templates::has_harness_files(&programs) {
         test_templates::protect_testers(scenario, &test_commands);
-        base[TEST_COMMANDS_KEY] = serde_json::json!(test_commands);
+        base[PlanKey::TestCommands.name()] = serde_json::json!(test_commands);
     }
     let initial = P::programs(&parse(&configs[0])?);
     plan_config::prepare_containers(&mut base, &initial, scenario, &mut checksums)?;
     if load_generators::spare_declared(scenario, &programs) {
-        base[plan_config::SPARES_LOAD_KEY] = true.into();
+        base[PlanKey::SparesLoad.name()] = true.into();
     }
-    debug_assert!(base.get(CHECKSUMS_KEY).is_none(), "`[config]` has a key that plans reserve");
-    base[CHECKSUMS_KEY] = Value::from_iter(checksums);
+    debug_assert!(
+        base.get(PlanKey::Checksums.name()).is_none(),
+        "`[config]` has a key that plans reserve"
+    );
+    base[PlanKey::Checksums.name()] = Value::from_iter(checksums);
     moving::record_host(&mut base, on_path);
     plan_config::add_defaults(&mut base, scenario, &P::programs(config));
     Ok(base)

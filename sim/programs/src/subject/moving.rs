@@ -1,56 +1,25 @@
 //! Records facts about the host in a plan, and relocates a repro to another directory or checkout.
 
 use super::checksums::{MOUNT_PREFIX, cached_checksum, mount_key};
-use super::plan_config::{CHECKSUMS_KEY, SplitPlan};
+use super::plan_config::SplitPlan;
 use super::{ProgramSubject, all_configs, detectors, packing};
-use crate::config::Config;
+use crate::config::{Config, RecordedHost};
 use crate::executable::{locate, locate_on_user_path};
 use crate::host::ProgramProtocol;
 use crate::needs::edit_strings;
 use crate::project::{self, PLACE, SOURCE_KEY};
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{PlanError, Portability, RecordFn, ReproParts};
+use squall::engine::subject::{PlanError, PlanKey, Portability, RecordFn, ReproParts};
 use squall_tracer::portability::{DYNAMIC_LOADER, has_cpuid_faulting, host_facts};
 use std::collections::BTreeMap;
 use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-pub(super) const HOST_KEY: &str = "host";
 /// The architecture to assume if a plan does not record one.
 const DEFAULT_ARCHITECTURE: &str = "x86_64";
-
-/// The value of [`HOST_KEY`] in `plan.config`. It has no effect on the run.
-#[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct RecordedHost {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    architecture: Option<String>,
-    facts: BTreeMap<String, String>,
-    /// Whether the paths of all programs, scripts, copies, mounts and images are host-independent.
-    relative_paths: bool,
-    /// The project directory, if the scenario contains its absolute path.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    directory: Option<String>,
-    /// The programs that the scenario names without a path, and that were on the user's `PATH`.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    on_path: Vec<String>,
-    /// The runtime checks compiled into the programs. `squall verify` expects them in later builds.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    detectors: Vec<String>,
-    /// The Go test or subtest that failed under `squall exec`, for `squall verify`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    failed_test: Option<String>,
-}
-
-impl RecordedHost {
-    fn of(config: &Value) -> RecordedHost {
-        RecordedHost::deserialize(&config[HOST_KEY]).unwrap_or_default()
-    }
-}
 
 /// Adds to `found` the programs that come from the user's `PATH`. `config` has unresolved paths.
 pub(super) fn add_path_lookups(config: &Config, roster: &Roster, found: &mut Vec<String>) {
@@ -89,9 +58,10 @@ pub(super) fn record_host(config: &mut Value, on_path: Vec<String>) {
     let is_named = directory.matches('/').count() > 1
         && !has_images(config).contains(&true)
         && replace_directory(&spelled_out, &directory, "") != spelled_out;
-    let files = config[CHECKSUMS_KEY].as_object().into_iter().flat_map(|table| table.keys());
+    let files =
+        config[PlanKey::Checksums.name()].as_object().into_iter().flat_map(|table| table.keys());
     let detectors = files.flat_map(|path| detectors::find(path)).collect();
-    config[HOST_KEY] = json!(RecordedHost {
+    let host = RecordedHost {
         architecture: (ARCH != DEFAULT_ARCHITECTURE).then(|| ARCH.to_string()),
         facts: current_facts(config),
         relative_paths: named_files(config, &text).iter().all(|path| path.starts_with(PLACE)),
@@ -99,13 +69,15 @@ pub(super) fn record_host(config: &mut Value, on_path: Vec<String>) {
         on_path,
         detectors,
         failed_test: RecordedHost::of(config).failed_test,
-    });
+    };
+    host.store_in(config);
 }
 
 /// Refuses a plan of another architecture. Its programs would make other syscalls here, so a pass
 /// would say nothing about the recorded failure.
 pub(super) fn check_architecture(plan: &Plan) -> Result<(), PlanError> {
-    let recorded = plan.config[HOST_KEY]["architecture"].as_str().unwrap_or(DEFAULT_ARCHITECTURE);
+    let host = RecordedHost::of(&plan.config);
+    let recorded = host.architecture.as_deref().unwrap_or(DEFAULT_ARCHITECTURE);
     if recorded == ARCH {
         return Ok(());
     }
@@ -119,13 +91,14 @@ pub(super) fn check_architecture(plan: &Plan) -> Result<(), PlanError> {
 /// Returns the JSON text of the settings in `config` that can refer to input files.
 fn without_records(config: &Value) -> String {
     let entries = config.as_object().into_iter().flatten();
-    let skipped = [CHECKSUMS_KEY, HOST_KEY, SOURCE_KEY, "keep"];
+    let skipped = [PlanKey::Checksums.name(), PlanKey::Host.name(), SOURCE_KEY, "keep"];
     entries.filter(|it| !skipped.contains(&it.0.as_str())).map(|it| it.1.to_string()).collect()
 }
 
 /// Returns the checksummed files whose full paths appear in `text`. This omits `PATH` lookups.
 fn named_files(config: &Value, text: &str) -> Vec<String> {
-    let keys = config[CHECKSUMS_KEY].as_object().into_iter().flat_map(|table| table.keys());
+    let keys =
+        config[PlanKey::Checksums.name()].as_object().into_iter().flat_map(|table| table.keys());
     let paths = keys.map(|key| key.strip_prefix(MOUNT_PREFIX).unwrap_or(key));
     let is_named = |path: &&str| path.starts_with('/') && text.contains(&json!(path).to_string());
     paths.filter(is_named).map(String::from).collect()
@@ -154,7 +127,9 @@ fn edit_plan(plan: &mut Plan, edit: &dyn Fn(&str) -> String) {
     let restarts = plan.faults.iter_mut().filter_map(|fault| fault.restart.as_mut());
     restarts.flat_map(|it| it.config.values_mut()).for_each(|value| edit_strings(value, edit));
     edit_strings(&mut plan.config, edit);
-    let Some(Value::Object(checksums)) = plan.config.get_mut(CHECKSUMS_KEY) else { return };
+    let Some(Value::Object(checksums)) = plan.config.get_mut(PlanKey::Checksums.name()) else {
+        return;
+    };
     for (key, checksum) in std::mem::take(checksums) {
         let mount = key.strip_prefix(MOUNT_PREFIX).map(|source| mount_key(&edit(source)));
         checksums.insert(mount.unwrap_or_else(|| edit(&key)), checksum);
@@ -203,7 +178,7 @@ fn find_old_project(files: &[String]) -> Option<&str> {
 /// Rewrites a repro's absolute paths to point into this project. Returns a note for the user.
 fn move_absolute_paths(repro: &mut ReproParts<'_>, files: &[String]) -> Option<String> {
     let here = project::directory().display().to_string();
-    let recorded = RecordedHost::deserialize(&repro.plan.config[HOST_KEY]).ok();
+    let recorded = RecordedHost::find(&repro.plan.config);
     let moved = |old: &str| format!("using the current directory in place of {old}");
     if let Some(old) = recorded.as_ref().and_then(|it| it.directory.as_ref()) {
         let edit = |text: &str| replace_directory(text, old, &here);
@@ -217,7 +192,7 @@ fn move_absolute_paths(repro: &mut ReproParts<'_>, files: &[String]) -> Option<S
         return Some(moved(old));
     }
     // A path that has its own checksum is an input, so it cannot be the old project directory.
-    let checksums = repro.plan.config[CHECKSUMS_KEY].clone();
+    let checksums = repro.plan.config[PlanKey::Checksums.name()].clone();
     let is_directory = |old: &&str| checksums.get(old).is_none();
     let missing: Vec<String> = files.iter().filter(|it| !exists(it)).cloned().collect();
     if let Some(old) = find_old_project(&missing).filter(is_directory)

@@ -1,8 +1,8 @@
 //! Collects what goes into an archive: the files that runs use, and those that squall reads itself.
 
 use super::checksums;
-use super::plan_config::{SplitPlan, declared_needs};
-use crate::config::{Config, Program};
+use super::plan_config::SplitPlan;
+use crate::config::{Config, Program, declared_needs};
 use crate::test_templates::HARNESS_DIRECTORIES;
 use crate::{copy, image, mounts, project};
 use squall::engine::plan::Plan;
@@ -171,7 +171,9 @@ pub(super) fn pack(
     let Contents { request: mut pack, mounts, settings: mut lines } = contents;
     (pack.path, pack.index.project) = (archive.to_owned(), project::directory());
     for (name, need) in declared_needs(&plan.config) {
-        pack.index.needs.extend(need.locate(&name).map(|directory| (name, directory)));
+        pack.index
+            .needs
+            .extend(crate::needs::installation(&need, &name).map(|directory| (name, directory)));
     }
     let images = pack.index.images.clone();
     let (mut settings, mut request) = (Settings::default(), Request::default());

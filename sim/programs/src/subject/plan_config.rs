@@ -2,40 +2,20 @@
 //! faults.
 
 use super::checksums::{Checksums, mount_key};
-use crate::config::{Config, Program, Start, kind_of, select_nodes};
+use crate::config::{Config, Program, RecordedHost, Start, declared_needs, kind_of, select_nodes};
 use crate::executable::{resolve_command, resolve_path};
 use crate::host::{ProgramProtocol, TracerOptions, may_have_disk_faults};
-use crate::needs::{self, Needs};
 use crate::test_templates::TestCommand;
 use crate::validate::{InvalidSetting, find_name_fault};
-use crate::{copy, mounts, project};
+use crate::{copy, mounts, needs, project};
 use serde::Deserialize;
 use serde_json::Value;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::{Roster, Scenario};
-use squall::engine::sim::ObservedFailure;
-use squall::engine::subject::{DelayScript, PlanError};
+use squall::engine::subject::{DelayScript, PlanError, PlanKey};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
-
-pub(super) const CHECKSUMS_KEY: &str = "checksums";
-/// Set if the scenario has images, or `address` or `dns` faults. All of its plans then use the name
-/// server, even after pinning or shrinking.
-const NAME_SERVER_KEY: &str = "name_server";
-const SHUFFLE_KEY: &str = "shuffles_addresses";
-/// The commands of all test templates, which the shrinker edits. Every Antithesis harness has this
-/// key, even if the list is empty.
-pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
-/// Set if generated faults must skip the services that are detected as load generators.
-pub(super) const SPARES_LOAD_KEY: &str = "spares_load";
-pub(super) const STRACE_KEY: &str = "strace";
-/// Set if the writes of containers before time 0 are durable. Older plans lack this key.
-const DURABLE_START_KEY: &str = "durable_start";
-/// Set by the exhaustive search. Makes each change to a file a step at which a fault can begin.
-const CHANGE_STEPS_KEY: &str = "change_steps";
-/// The run's duration before shrinking. The shrinker sets this key when it shortens a run.
-const ORIGINAL_DURATION_KEY: &str = "original_duration";
 
 /// The `config` table of a restart fault, which overrides keys of the node's configuration.
 pub(super) type Overrides = BTreeMap<String, Value>;
@@ -55,21 +35,25 @@ pub(super) struct SplitPlan {
 impl SplitPlan {
     pub(super) fn new(plan: &Plan) -> Result<SplitPlan, PlanError> {
         let mut plan = plan.clone();
-        let checksums = take_key(&mut plan.config, CHECKSUMS_KEY)?;
-        take_key::<super::moving::RecordedHost>(&mut plan.config, super::moving::HOST_KEY)?;
-        take_key::<String>(&mut plan.config, project::SOURCE_KEY)?;
-        let has_durable_start = take_key(&mut plan.config, DURABLE_START_KEY)?;
+        let checksums = take_key(&mut plan.config, PlanKey::Checksums)?;
+        take_key::<RecordedHost>(&mut plan.config, PlanKey::Host)?;
+        take_key::<String>(&mut plan.config, PlanKey::FilesFrom)?;
+        let has_durable_start = take_key(&mut plan.config, PlanKey::DurableStart)?;
         let tracing = TracerOptions {
-            syscall_log: take_key(&mut plan.config, STRACE_KEY)?,
-            has_change_steps: take_key(&mut plan.config, CHANGE_STEPS_KEY)?,
-            has_name_server: take_key(&mut plan.config, NAME_SERVER_KEY)?,
-            shuffles_addresses: take_key(&mut plan.config, SHUFFLE_KEY)?,
-            continues_after_assertions: take_key(&mut plan.config, ObservedFailure::CONTINUE_KEY)?,
-            original_duration: take_key(&mut plan.config, ORIGINAL_DURATION_KEY)?,
+            syscall_log: take_key(&mut plan.config, PlanKey::Strace)?,
+            has_change_steps: take_key(&mut plan.config, PlanKey::ChangeSteps)?,
+            has_name_server: take_key(&mut plan.config, PlanKey::NameServer)?,
+            shuffles_addresses: take_key(&mut plan.config, PlanKey::ShufflesAddresses)?,
+            continues_after_assertions: take_key(
+                &mut plan.config,
+                PlanKey::ContinuesAfterAssertions,
+            )?,
+            compares_recovery: take_key(&mut plan.config, PlanKey::ComparesRecovery)?,
+            original_duration: take_key(&mut plan.config, PlanKey::OriginalDuration)?,
         };
-        let delay_script = take_key(&mut plan.config, DelayScript::KEY)?;
-        let test_commands = take_key(&mut plan.config, TEST_COMMANDS_KEY)?;
-        let spares_load = take_key(&mut plan.config, SPARES_LOAD_KEY)?;
+        let delay_script = take_key(&mut plan.config, PlanKey::DelayScript)?;
+        let test_commands = take_key(&mut plan.config, PlanKey::TestCommands)?;
+        let spares_load = take_key(&mut plan.config, PlanKey::SparesLoad)?;
         // Expand `{needs.NAME}` only now. Stored plans keep the placeholders, so that they run
         // wherever the software is installed.
         let needs = declared_needs(&plan.config);
@@ -93,22 +77,18 @@ impl SplitPlan {
 /// Adds the default keys to a new plan. Older stored plans lack them, and so behave as before.
 pub(super) fn add_defaults(table: &mut Value, scenario: &Scenario, config: &Config) {
     if find_name_fault(scenario).is_some() || config.programs.values().any(Program::has_image) {
-        table[NAME_SERVER_KEY] = true.into();
+        table[PlanKey::NameServer.name()] = true.into();
     }
-    table[SHUFFLE_KEY] = true.into();
-    table[ObservedFailure::CONTINUE_KEY] = true.into();
-}
-
-/// Returns the `needs` table of `config`. A malformed table is treated as empty; parsing the whole
-/// configuration reports the error.
-pub(super) fn declared_needs(config: &Value) -> Needs {
-    Needs::deserialize(&config["needs"]).unwrap_or_default()
+    table[PlanKey::ComparesRecovery.name()] = true.into();
+    table[PlanKey::ShufflesAddresses.name()] = true.into();
+    table[PlanKey::ContinuesAfterAssertions.name()] = true.into();
 }
 
 fn take_key<T: Default + for<'de> Deserialize<'de>>(
     config: &mut Value,
-    key: &str,
+    key: PlanKey,
 ) -> Result<T, PlanError> {
+    let key = key.name();
     let Some(value) = config.as_object_mut().and_then(|table| table.remove(key)) else {
         return Ok(T::default());
     };
@@ -229,7 +209,7 @@ pub(super) fn prepare_containers(
     checksums: &mut Checksums,
 ) -> Result<(), InvalidSetting> {
     if config.start != Start::Boot && config.programs.values().any(Program::has_image) {
-        table[DURABLE_START_KEY] = true.into();
+        table[PlanKey::DurableStart.name()] = true.into();
     }
     for resolved in mounts::resolve(config, &Roster::new(&scenario.cluster, &[]))? {
         let mounts::Resolved { kind, source, mount, digest, fits_disk } = resolved;

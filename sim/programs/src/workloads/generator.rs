@@ -98,6 +98,7 @@ impl Generator {
             Workload::Set => Operation::Set(GrowingSetOp::Read),
             Workload::Counter => Operation::Counter(CounterOp::Read),
             Workload::UniqueIds => Operation::Ids(NextId),
+            other => unreachable!("`{other}` has no generator"),
         }
     }
 
@@ -117,6 +118,7 @@ impl Generator {
             Workload::Set => Operation::Set(GrowingSetOp::Add(value)),
             Workload::Counter => Operation::Counter(CounterOp::Add(amount.into())),
             Workload::UniqueIds => Operation::Ids(NextId),
+            other => unreachable!("`{other}` has no generator"),
         }
     }
 }

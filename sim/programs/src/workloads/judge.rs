@@ -2,6 +2,7 @@
 //! of `checks.consistency`.
 
 use super::Workload;
+use super::declared::Call;
 use super::model::{ACCOUNTS, Answer, INITIAL_BALANCE, Operation};
 use crate::history::{convert_history, find_duplicate_id, violation};
 use squall::check_histories::{BankAnswer, Delivery, History, Operation as Entry, Verdict};
@@ -74,10 +75,13 @@ fn check_delivery(history: &WorkloadHistory) -> HistoryVerdict {
         },
     );
     let delivery = Delivery::new(&queue);
-    // One acknowledged value may remain in the queue. `checks.recovers_within` tests the cluster
-    // with an enqueue, which can happen after the queue has been drained.
+    // Acknowledged values may remain in the queue, since `checks.recovers_within` enqueues after
+    // the queue has been drained: once, or in each try of a declared operation.
+    let is_final = |it: &&Entry<Operation, Answer>| it.operation.call().is_some_and(Call::is_final);
+    let workload_end = history.operations.iter().find(is_final).map_or(u64::MAX, |it| it.invoked);
     let open = delivery.open.iter().map(|index| &queue.operations[index.get()]);
-    let is_drained = open.filter(|entry| entry.answer().is_some()).count() <= 1;
+    let is_drained =
+        open.filter(|entry| entry.answer().is_some() && entry.invoked < workload_end).count() <= 1;
     match delivery.verdict(&queue) {
         Verdict::Violated(evidence) => {
             let indices: Vec<usize> = evidence.window.iter().map(|index| index.get()).collect();

@@ -10,7 +10,7 @@ use crate::server::{
     Message, Program, Programs, ServerProtocol, Shared, declared_properties, target_node,
 };
 use crate::subject::ProgramSubject;
-use squall::engine::processes::Processes;
+use squall::engine::processes::{Processes, TryContext};
 use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 use std::rc::Rc;
@@ -28,6 +28,7 @@ impl Protocol for Workloads {
     const LINKS: Links = Programs::LINKS;
     const PROCESSES: Option<Processes<Self>> = Some(
         Processes::<Self>::new(Program::is_starting, || Timer::Wake)
+            .with_classes(Message::class, Timer::topic)
             .with_probes(Operation::class, Operation::probe),
     );
 
@@ -98,6 +99,15 @@ impl ServerProtocol for Workloads {
             Some(declared) => declared.generate_final(operation, client, index).into(),
             None => operation,
         }
+    }
+
+    fn next_declared_try(
+        shared: &Shared,
+        history: &HistoryOf<Self>,
+        context: TryContext,
+    ) -> Option<(Time, Operation)> {
+        let (at, call) = shared.declared.as_ref()?.next_try(history, context)?;
+        Some((at, call.into()))
     }
 
     fn with_history_checks(

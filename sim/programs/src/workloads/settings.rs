@@ -11,28 +11,30 @@ use std::collections::BTreeMap;
 /// The name of the workload phase in which the engine requires reads to have converged.
 const SETTLED: &str = "settled";
 
-impl Workload {
-    /// Returns the consistency models that this workload can be checked against. The first is the
-    /// default.
-    fn consistencies(self) -> &'static [Consistency] {
-        use Consistency::{Convergent, Linearizable, None, Sequential};
-        match self {
-            Workload::ListAppend | Workload::RwRegister | Workload::Bank => {
-                &[None, Linearizable, Sequential]
-            }
-            Workload::Queue | Workload::Log => &[Linearizable, Sequential, None],
-            Workload::Set | Workload::Counter => &[Linearizable, Sequential, Convergent, None],
-            Workload::UniqueIds => &[None],
+/// Returns the consistency models that `workload` can be checked against. The first is the
+/// default.
+fn consistencies(workload: Workload) -> &'static [Consistency] {
+    use Consistency::{Convergent, Linearizable, None, Sequential};
+    match workload {
+        Workload::ListAppend | Workload::RwRegister | Workload::Bank => {
+            &[None, Linearizable, Sequential]
         }
+        Workload::Queue | Workload::Log => &[Linearizable, Sequential, None],
+        Workload::Set | Workload::Counter => &[Linearizable, Sequential, Convergent, None],
+        _ => &[None],
     }
+}
 
-    fn default_mix(self) -> &'static [(&'static str, u32)] {
-        match self {
-            Workload::Queue | Workload::Counter | Workload::Bank => &[("read", 1), ("write", 1)],
-            Workload::UniqueIds => &[("write", 1)],
-            _ => &[("read", 1), ("write", 4)],
-        }
+fn default_mix(workload: Workload) -> &'static [(&'static str, u32)] {
+    match workload {
+        Workload::Queue | Workload::Counter | Workload::Bank => &[("read", 1), ("write", 1)],
+        Workload::UniqueIds => &[("write", 1)],
+        _ => &[("read", 1), ("write", 4)],
     }
+}
+
+fn has_transactions(workload: Workload) -> bool {
+    matches!(workload, Workload::ListAppend | Workload::RwRegister)
 }
 
 pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
@@ -44,7 +46,7 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
     if scenario.cluster.clients == 0 {
         return invalid(&["config", "workload"], "`config.workload` needs `cluster.clients`");
     }
-    let supported = workload.consistencies();
+    let supported = consistencies(workload);
     if let Some(consistency) = scenario.checks.consistency
         && !supported.contains(&consistency)
     {
@@ -53,7 +55,7 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
         let message = format!("`{name}` does not apply to `{workload}`; use one of {names}");
         return invalid(&["checks", "consistency"], message);
     }
-    if matches!(scenario.checks.isolation, Some(Isolation::At(_))) && !workload.has_transactions() {
+    if matches!(scenario.checks.isolation, Some(Isolation::At(_))) && !has_transactions(workload) {
         let message =
             format!("`isolation` applies to `list-append` and `rw-register`, not to `{workload}`");
         return invalid(&["checks", "isolation"], message);
@@ -73,15 +75,15 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
 /// would show the defaults for scenarios that have no `config.workload`.
 pub(crate) fn apply_defaults(scenario: &mut Scenario, workload: Workload) {
     let checks = &mut scenario.checks;
-    let consistency = *checks.consistency.get_or_insert(workload.consistencies()[0]);
-    if workload.has_transactions() && consistency == Consistency::None {
+    let consistency = *checks.consistency.get_or_insert(consistencies(workload)[0]);
+    if has_transactions(workload) && consistency == Consistency::None {
         checks.isolation.get_or_insert(Isolation::At(Level::Serializable));
     }
     if workload != Workload::UniqueIds {
         checks.final_reads.get_or_insert(TimeLimit::On);
     }
     if scenario.workload.mix.is_empty() {
-        let mix = workload.default_mix().iter();
+        let mix = default_mix(workload).iter();
         scenario.workload.mix = mix.map(|(name, weight)| (name.to_string(), *weight)).collect();
     }
     if consistency == Consistency::Convergent {

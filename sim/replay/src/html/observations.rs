@@ -4,7 +4,7 @@ use super::push_section;
 use super::table::{Row, render_table};
 use squall_check::markup::{escape_markup, format_number};
 use squall_engine::ids::Time;
-use squall_engine::sim::{Observations, RouteAvailability, RouteStats};
+use squall_engine::sim::{Observations, RouteStats};
 use squall_engine::units::Span;
 
 const ROUTE_HEADINGS: [&str; 13] = [
@@ -38,12 +38,13 @@ pub(super) fn push_sections(page: &mut String, observations: &Observations) {
             push_section(page, name, &render_table(headings, &rows));
         }
     };
-    let measured = observations.requests.iter().filter_map(|it| it.availability.as_ref());
     push(
         "Availability",
-        &["route", "available", "longest outage (ms)", "after"],
-        measured.map(availability_row).collect(),
+        &["route", "available", "longest outage (ms)", "after", "errors"],
+        observations.requests.iter().filter_map(availability_row).collect(),
     );
+    let stuck = observations.stuck_links.iter().map(|it| text_row(&[&it.sentence]));
+    push("Stuck links", &["link"], stuck.collect());
     push("Requests", &ROUTE_HEADINGS, routes.collect());
     push(
         "Ended processes",
@@ -60,14 +61,16 @@ pub(super) fn push_sections(page: &mut String, observations: &Observations) {
     push("Failures", &["property", "message", "allowed"], failures.collect());
 }
 
-fn availability_row(route: &RouteAvailability) -> Row {
-    let (share, outage) = (route.per_mille(), route.longest_outage.as_ref());
-    text_row(&[
+fn availability_row(stats: &RouteStats) -> Option<Row> {
+    let route = stats.availability.as_ref()?;
+    let outage = route.longest_outage.as_ref();
+    Some(text_row(&[
         &route.name,
-        &format!("{}.{}%", share / 10, share % 10),
+        &stats.format_availability(),
         &outage.map(|it| (Time::ZERO + it.length).to_string()).unwrap_or_default(),
         outage.and_then(|it| it.fault.as_deref()).unwrap_or_default(),
-    ])
+        &stats.format_errors(),
+    ]))
 }
 
 fn route_row(route: &RouteStats) -> Row {

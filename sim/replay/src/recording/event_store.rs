@@ -4,6 +4,7 @@
 //! Invariant: event `#n` is the n-th entry, and is read back exactly as it was stored.
 
 use crate::recording::string_pool::StringId;
+use squall_engine::class::EventClass;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
 
@@ -23,6 +24,8 @@ const NO_PARTICIPANT: NodeId = NodeId::client(u32::MAX);
 pub(crate) struct EventStore {
     entries: Vec<PackedEvent>,
     texts: Vec<Option<StringId>>,
+    /// The classes that differ from the default, in event order.
+    classes: Vec<(EventId, EventClass)>,
 }
 
 impl EventStore {
@@ -36,6 +39,18 @@ impl EventStore {
             cause,
         });
         self.texts.push(text);
+    }
+
+    /// Sets the class of the latest event.
+    pub(crate) fn classify_last(&mut self, class: EventClass) {
+        if !class.is_default() {
+            self.classes.push((EventId(self.len() as u64), class));
+        }
+    }
+
+    pub(crate) fn class(&self, id: EventId) -> EventClass {
+        let index = self.classes.binary_search_by_key(&id, |(event, _)| *event);
+        index.map(|index| self.classes[index].1).unwrap_or_default()
     }
 
     pub(crate) fn len(&self) -> usize {

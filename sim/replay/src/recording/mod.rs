@@ -14,6 +14,7 @@ use crate::recording::event_store::EventStore;
 use crate::recording::status::NodeStatus;
 use crate::recording::string_pool::StringPool;
 use crate::recording::tracks::NodeHistory;
+use squall_engine::class::EventClass;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::logs::{LogFilter, LogRecord, LogStore};
@@ -24,7 +25,7 @@ use squall_engine::sim::Violation;
 use squall_engine::subject::Report;
 use squall_engine::trace::{Header, Line, OperationRecord, Reader, Recorder, RunState, Sides};
 use squall_engine::view::View;
-use squall_explore::story::{Folding, RequestRecord, Selection, describe_program_event};
+use squall_explore::story::{Folding, RequestRecord, Selection, describe_event};
 use squall_explore::sweep::failures::TraitCounts;
 use std::sync::OnceLock;
 
@@ -88,12 +89,11 @@ impl Recording {
     /// Returns a one-line description of `event`.
     #[must_use]
     pub fn describe_event(&self, event: &Event) -> String {
-        let event = self.event_with_text(event);
-        if matches!(event.kind, EventKind::Timer | EventKind::Effect) && self.has_programs() {
-            describe_program_event(&event)
-        } else {
-            event.describe()
-        }
+        describe_event(&self.event_with_text(event), self.class(event.id))
+    }
+
+    pub(crate) fn class(&self, id: EventId) -> EventClass {
+        self.events.class(id)
     }
 
     /// Returns a copy of `event` with its text filled in.
@@ -573,6 +573,7 @@ impl Reader for RecordingBuilder {
     fn event(&mut self, event: &Event, scene: &dyn RunState) {
         let expectation = "a live run produces a valid trace";
         self.assembler.push_event(event).expect(expectation);
+        self.assembler.events.classify_last(scene.class(event.id));
         self.assembler.logs.append(scene.logs(event.id));
         self.recorder.record_sides(event, scene);
         for line in self.recorder.lines.drain(..) {

@@ -2,26 +2,13 @@
 
 use super::Recording;
 use super::tracks::NodeHistory;
+use squall_engine::class::FieldClass;
 use squall_engine::run::Ending;
-use squall_engine::scenario::fault::BeforeSync;
 use squall_explore::short_names::ShortNames;
 use squall_explore::sweep::failures::TraitCounts;
 
 /// The log target of the lines that programs print.
 pub(crate) const OUTPUT_TARGET: &str = "stdio";
-/// A field that the view of every real program has.
-const OUTPUT_FIELD: &str = "prints";
-/// Fields that are hidden by default, because they are uninformative or duplicate the logs. Only
-/// older traces have the field `said so far`.
-const INTERNAL_FIELDS: [&str; 7] = [
-    BeforeSync::ACROSS_BLOCKS_FIELD,
-    "connections",
-    "hash of sent bytes",
-    "said so far",
-    OUTPUT_FIELD,
-    "printed before",
-    "printed earlier",
-];
 
 impl Recording {
     /// Switches to the short names of real programs. Use this only for output that people read.
@@ -74,7 +61,11 @@ impl Recording {
 
     /// Returns true for a field of a program that is hidden by default.
     pub(crate) fn is_internal_field(&self, node: usize, name: &str) -> bool {
-        INTERNAL_FIELDS.contains(&name) && is_program(&self.nodes[node])
+        matches!(self.field_class(node, name), FieldClass::Output | FieldClass::Internal)
+    }
+
+    pub(crate) fn field_class(&self, node: usize, name: &str) -> FieldClass {
+        self.nodes[node].field_class(name)
     }
 
     /// Returns the names of a node's fields, without the internal ones of a program.
@@ -84,5 +75,5 @@ impl Recording {
 }
 
 pub(super) fn is_program(node: &NodeHistory) -> bool {
-    node.fields.iter().any(|(name, _)| **name == *OUTPUT_FIELD)
+    node.classes.contains(&FieldClass::Output)
 }

@@ -7,8 +7,10 @@ use crate::recording::validate::Validator;
 use crate::recording::{Recording, TraceAssembler};
 use flate2::read::MultiGzDecoder;
 use serde_json::Value;
+use squall_engine::class::EventClass;
 use squall_engine::trace::{Line, LogRecord, TRACE_VERSION};
 use squall_explore::files::BYTE_ORDER_MARK;
+use squall_explore::legacy_classes;
 use std::fmt;
 use std::io::{self, BufRead, BufReader, Read};
 
@@ -68,12 +70,13 @@ pub fn read_trace(source: impl Read) -> Result<Recording, ReadError> {
 fn parse_lines(mut source: impl BufRead) -> Result<Recording, ReadError> {
     let mut text = String::new();
     read_line(&mut source, &mut text).map_err(classify_header_error)?;
-    let header = match parse_header(text.trim_start_matches(BYTE_ORDER_MARK))? {
-        Line::Header(header) => *header,
+    let (header, has_classes) = match parse_header(text.trim_start_matches(BYTE_ORDER_MARK))? {
+        (Line::Header(header), has_classes) => (*header, has_classes),
         _ => return Err(ReadError::Foreign(NO_HEADER.to_string())),
     };
     let mut validator =
         Validator::new(&header).map_err(|problem| ReadError::Line { line: 1, problem })?;
+    let has_old_programs = !has_classes && legacy_classes::has_programs(&header.plan);
     let mut builder = TraceAssembler::new(header);
     let mut line = 1;
     loop {
@@ -87,14 +90,21 @@ fn parse_lines(mut source: impl BufRead) -> Result<Recording, ReadError> {
             }
             Err(error) => return Err(ReadError::Unreadable(error)),
         }
-        let result = parse_line(&text).and_then(|parsed| {
+        let result = parse_line(&text).and_then(|mut parsed| {
             validator.check_line(&parsed)?;
-            if matches!(parsed, Line::Event(_)) {
-                let logs = parse_logs(&text)?;
-                logs.iter().try_for_each(|record| validator.check_log(record))?;
-                builder.logs.append(logs);
+            if has_old_programs && let Line::View(record) = &mut parsed {
+                record.view.classify(&legacy_classes::classify_field);
             }
-            builder.push_line(parsed)
+            let Line::Event(event) = &parsed else { return builder.push_line(parsed) };
+            let (mut class, logs) = parse_class_and_logs(&text)?;
+            if !has_classes {
+                class = legacy_classes::classify_event(event, has_old_programs);
+            }
+            logs.iter().try_for_each(|record| validator.check_log(record))?;
+            builder.logs.append(logs);
+            builder.push_line(parsed)?;
+            builder.events.classify_last(class);
+            Ok(())
         });
         result.map_err(|problem| ReadError::Line { line, problem })?;
     }
@@ -111,15 +121,21 @@ fn parse_line(text: &str) -> Result<Line, String> {
     })
 }
 
-/// Parses the log records in an event's line, which [`Line`] ignores.
-fn parse_logs(text: &str) -> Result<Vec<LogRecord>, String> {
-    // Most lines have no records, and are not parsed a second time.
-    if !text.contains("\"logs\"") {
-        return Ok(Vec::new());
+/// Parses the class and the log records in an event's line, which [`Line`] ignores.
+fn parse_class_and_logs(text: &str) -> Result<(EventClass, Vec<LogRecord>), String> {
+    let (mut class, mut logs) = Default::default();
+    // Most lines have neither key, and are not parsed a second time.
+    if !text.contains("\"logs\"") && !text.contains("\"class\"") {
+        return Ok((class, logs));
     }
     let mut line: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    let Some(logs) = line.pointer_mut("/event/logs") else { return Ok(Vec::new()) };
-    serde_json::from_value(logs.take()).map_err(|error| format!("event.logs: {error}"))
+    if let Some(value) = line.pointer_mut("/event/class").map(Value::take) {
+        class = serde_json::from_value(value).map_err(|error| format!("event.class: {error}"))?;
+    }
+    if let Some(value) = line.pointer_mut("/event/logs").map(Value::take) {
+        logs = serde_json::from_value(value).map_err(|error| format!("event.logs: {error}"))?;
+    }
+    Ok((class, logs))
 }
 
 /// Reads one line, and fails if it reaches `LINE_MAX` bytes.
@@ -139,7 +155,8 @@ fn classify_header_error(error: io::Error) -> ReadError {
 }
 
 /// Parses the first line of a trace. Checks the version before interpreting any other field.
-fn parse_header(text: &str) -> Result<Line, ReadError> {
+/// Also returns whether the trace stores classes.
+fn parse_header(text: &str) -> Result<(Line, bool), ReadError> {
     if text.is_empty() {
         return Err(ReadError::Foreign("the file is empty".to_string()));
     }
@@ -155,7 +172,8 @@ fn parse_header(text: &str) -> Result<Line, ReadError> {
         }
         None => return Err(not_a_trace(NO_HEADER.to_string())),
     }
-    parse_line(text).map_err(|problem| ReadError::Line { line: 1, problem })
+    let header = parse_line(text).map_err(|problem| ReadError::Line { line: 1, problem })?;
+    Ok((header, value["header"]["has_classes"] == true))
 }
 
 #[test]

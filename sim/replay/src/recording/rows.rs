@@ -3,7 +3,7 @@
 use super::Recording;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId};
-use squall_explore::story::{Fold, Folding, is_output_note, program_notes};
+use squall_explore::story::{Fold, Folding, has_notes};
 use squall_explore::text::to_single_line;
 
 impl Recording {
@@ -12,7 +12,8 @@ impl Recording {
             let mut folding = Folding::default();
             if self.has_programs() {
                 for event in self.events() {
-                    folding.add(&self.event_with_text(&event), &self.logs.get(event.id));
+                    let (class, logs) = (self.class(event.id), self.logs.get(event.id));
+                    folding.add(&self.event_with_text(&event), class, &logs);
                 }
             }
             folding
@@ -30,7 +31,7 @@ impl Recording {
         self.folding().fold(event.id) == Fold::Shown
             || self.new_role(event).is_some()
             || self.lines_at(event.id).iter().any(|line| line.is_unusual)
-            || !program_notes(&self.event_with_text(event)).is_empty()
+            || has_notes(&self.event_with_text(event), self.class(event.id))
     }
 
     /// Returns the node's new role if `event` has changed it. For a Rust node, taking the first
@@ -110,7 +111,8 @@ impl Recording {
             parts[0] = to_single_line(&violation.sentence);
         }
         if !self.lines_at(event.id).is_empty() {
-            parts.retain(|part| !is_output_note(part));
+            let output = self.event_with_text(event).output_notes(self.class(event.id));
+            parts.retain(|part| !output.contains(part));
         }
         parts
     }

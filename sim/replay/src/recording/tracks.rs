@@ -5,6 +5,7 @@
 
 use crate::recording::status::NodeStatus;
 use crate::recording::string_pool::{StringId, StringPool};
+use squall_engine::class::FieldClass;
 use squall_engine::ids::EventId;
 use squall_engine::view::View;
 
@@ -68,6 +69,8 @@ pub(crate) struct NodeHistory {
     pub(crate) status: ValueTrack<NodeStatus>,
     pub(crate) role: ValueTrack<Box<str>>,
     pub(crate) fields: Vec<FieldTrack>,
+    /// The class of each of `fields`.
+    pub(crate) classes: Vec<FieldClass>,
 }
 
 impl NodeHistory {
@@ -78,11 +81,11 @@ impl NodeHistory {
             self.role.record_if_changed(event, view.shown_role().into());
         }
         let mut field_count = 0;
-        for (name, value) in view.fields() {
+        for ((name, value), class) in view.fields().zip(view.classes()) {
             // Fast path: fields usually appear in the same order in every view.
             let expected =
                 self.fields.get(field_count).is_some_and(|(field_name, _)| **field_name == *name);
-            let at = if expected { field_count } else { self.find_or_add_field(name) };
+            let at = if expected { field_count } else { self.find_or_add_field(name, class) };
             let track = &mut self.fields[at].1;
             let last = track.last().copied().flatten();
             if last.is_none_or(|last| texts.get(last) != value) {
@@ -109,11 +112,17 @@ impl NodeHistory {
         role.into_iter().chain(fields.map(|(name, _)| name.as_ref()))
     }
 
+    pub(crate) fn field_class(&self, name: &str) -> FieldClass {
+        let index = self.fields.iter().position(|(field_name, _)| **field_name == *name);
+        index.map_or(FieldClass::State, |index| self.classes[index])
+    }
+
     /// Returns the index of the named field, adding the field if it is new.
-    fn find_or_add_field(&mut self, name: &str) -> usize {
+    fn find_or_add_field(&mut self, name: &str, class: FieldClass) -> usize {
         let field_name = self.fields.iter().position(|(field_name, _)| **field_name == *name);
         field_name.unwrap_or_else(|| {
             self.fields.push((name.into(), ValueTrack::default()));
+            self.classes.push(class);
             self.fields.len() - 1
         })
     }

@@ -1,9 +1,9 @@
 //! Runs slow work on other threads, so that the interface stays responsive.
 
 use crate::{Recording, Runner};
+use squall_explore::RunHandles;
 use squall_explore::job::Job;
 use squall_explore::log_filter;
-use squall_explore::prefix_cache::PrefixCache;
 use squall_explore::repro::Origin;
 use squall_explore::sweep::{Finding, KnownFailures};
 use std::path::Path;
@@ -16,11 +16,17 @@ const STACK_SIZE: usize = 8 << 20;
 
 /// The services that the command line provides to the replay. Errors are messages for the user.
 pub trait Backend: Sync {
-    /// Calls `work` with a runner for this recording.
-    fn with_runner(&self, run: &Recording, origin: &Origin, work: &mut dyn FnMut(&mut dyn Runner));
+    /// Calls `work` with a runner for this recording, whose runs get `handles`.
+    fn with_runner(
+        &self,
+        run: &Recording,
+        origin: &Origin,
+        handles: &RunHandles,
+        work: &mut dyn FnMut(&mut dyn Runner),
+    );
 
     /// Loads a repro's trace. If there is no usable trace, runs the repro.
-    fn load(&self, repro: &Path) -> Result<LoadedRepro, String>;
+    fn load(&self, repro: &Path, job: &Job) -> Result<LoadedRepro, String>;
 
     /// Adds `groups`, which may be empty, to a baseline file. Returns the file's entries.
     fn update_baseline(&self, path: &str, groups: &[Finding]) -> Result<KnownFailures, String>;
@@ -42,7 +48,7 @@ pub struct LoadedRepro {
     pub notes: Vec<String>,
 }
 
-type Work = Box<dyn FnOnce(&dyn Backend) + Send>;
+type Work = Box<dyn FnOnce(&dyn Backend, &RunHandles) + Send>;
 
 /// The thread that runs plans, one after the other.
 #[derive(Clone, Debug)]
@@ -57,8 +63,10 @@ impl Worker {
     pub fn scope<T>(backend: &dyn Backend, show: impl FnOnce(Worker) -> T) -> T {
         let ((sender, queue), filter) = (channel::<Work>(), log_filter::active());
         let serve = move || {
-            let _scope = PrefixCache::default().enter();
-            log_filter::with_filter(filter, || queue.iter().for_each(|work| work(backend)));
+            let handles = RunHandles::with_new_cache();
+            log_filter::with_filter(filter, || {
+                queue.iter().for_each(|work| work(backend, &handles))
+            });
         };
         std::thread::scope(|scope| {
             let builder = std::thread::Builder::new().stack_size(STACK_SIZE);
@@ -71,13 +79,14 @@ impl Worker {
 
     pub(crate) fn submit<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&dyn Backend) -> Result<T, String> + Send + 'static,
+        work: impl FnOnce(&dyn Backend, &Job, &RunHandles) -> Result<T, String> + Send + 'static,
     ) -> Task<T> {
-        let ((sender, result), job) = (channel(), Arc::<Job>::default());
+        let ((sender, result), job) = (channel(), Job::default());
         let task = Task { job: job.clone(), result };
         // Ignore a send error: if the thread has died, `Task::wait` reports it.
-        let _ = self.0.send(Box::new(move |backend| {
-            let _ = job.run(|| work(backend)).map(|done| sender.send(done));
+        let _ = self.0.send(Box::new(move |backend, handles| {
+            let handles = handles.clone().with_job(Some(&job));
+            let _ = job.run(|job| work(backend, job, &handles)).map(|done| sender.send(done));
         }));
         task
     }
@@ -85,15 +94,15 @@ impl Worker {
 
 /// Work on another thread. Dropping the task cancels it.
 pub(crate) struct Task<T> {
-    job: Arc<Job>,
+    job: Job,
     result: Receiver<Result<T, String>>,
 }
 
 impl<T: Send + 'static> Task<T> {
     /// Starts work that runs no plan, and so need not wait for the [`Worker`].
     #[expect(clippy::disallowed_methods, reason = "the thread is not part of a run")]
-    pub(crate) fn spawn(work: impl FnOnce() -> Result<T, String> + Send + 'static) -> Task<T> {
-        let ((sender, result), job) = (channel(), Arc::<Job>::default());
+    pub(crate) fn spawn(work: impl FnOnce(&Job) -> Result<T, String> + Send + 'static) -> Task<T> {
+        let ((sender, result), job) = (channel(), Job::default());
         let task = Task { job: job.clone(), result };
         std::thread::spawn(move || drop(job.run(work).map(|done| sender.send(done))));
         task

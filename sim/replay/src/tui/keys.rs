@@ -8,6 +8,7 @@ use crate::tui::rows::RowFilter;
 use crate::tui::view::{CausalFilter, Panel, Panes, Prompt, ScreenExport, View};
 use crate::what_if::WhatIfChange;
 use squall_check::markup::format_count;
+use squall_explore::job::Job;
 
 /// A key press, independent of the terminal library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -375,7 +376,7 @@ pub fn handle_key(recording: &Recording, view: &mut View, key: Key, page: u16) -
         view.rebuild_rows(recording);
     }
     if let Some(Deferred::Find(forward)) = deferred {
-        let found = navigation::prepare_search(view, forward)(recording);
+        let found = navigation::prepare_search(view, forward)(recording, &Job::default());
         navigation::jump_to_match(view, found, forward);
     }
     outcome

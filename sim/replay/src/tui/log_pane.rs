@@ -7,7 +7,7 @@ use regex_lite::{Regex, RegexBuilder};
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::logs::Level;
 use squall_engine::sorted::VecMap;
-use squall_explore::job;
+use squall_explore::job::Job;
 use squall_explore::log_line::parse_level;
 
 const COLUMNS_PER_SCROLL: usize = 20;
@@ -90,12 +90,12 @@ impl LogFilter {
             && self.pattern.as_ref().is_none_or(|pattern| pattern.is_match(&line.text))
     }
 
-    pub(crate) fn select(&self, recording: &Recording) -> Vec<LogRow> {
+    pub(crate) fn select(&self, recording: &Recording, job: &Job) -> Vec<LogRow> {
         let (lines, mut rows) = (recording.log_lines(), Vec::<LogRow>::new());
         // Maps each node to the row of its previous line. No entry if that line was filtered out.
         let mut previous = VecMap::<NodeId, usize>::new();
         let mut faults = recording.fault_events().iter().peekable();
-        for (index, line) in lines.iter().enumerate().take_while(|_| !job::is_cancelled()) {
+        for (index, line) in lines.iter().enumerate().take_while(|_| !job.is_cancelled()) {
             // Do not collapse repeated lines across a fault or a restart.
             while faults.next_if(|fault| **fault <= line.event).is_some() {
                 previous.clear();

@@ -9,7 +9,7 @@ use crate::tui::view::{CausalFilter, LaneGrouping, Panel, Prompt, ScreenExport, 
 use crate::what_if::{self, WhatIfChange};
 use squall_engine::ids::{EventId, Time};
 use squall_engine::units::Span;
-use squall_explore::job;
+use squall_explore::job::Job;
 use std::cmp::Reverse;
 
 /// Maximum length of the jump history.
@@ -171,10 +171,10 @@ pub(crate) fn jump_to_violation(recording: &Recording, view: &mut View, forward:
 pub(crate) fn prepare_search(
     view: &View,
     forward: bool,
-) -> impl FnOnce(&Recording) -> Option<EventId> + use<> {
+) -> impl FnOnce(&Recording, &Job) -> Option<EventId> + use<> {
     let (search, mut rows, here) = (view.search.clone(), view.rows.to_vec(), view.cursor);
     let is_filtered = view.is_filtered();
-    move |recording| {
+    move |recording, job| {
         let search = search?;
         if recording.has_programs() && !is_filtered {
             rows.extend(recording.log_lines().iter().map(|line| line.event));
@@ -186,7 +186,7 @@ pub(crate) fn prepare_search(
         if !forward {
             rows.reverse();
         }
-        let mut rows = rows.into_iter().take_while(|_| !job::is_cancelled());
+        let mut rows = rows.into_iter().take_while(|_| !job.is_cancelled());
         rows.find(|id| recording.event(*id).is_some_and(|event| search.matches(recording, &event)))
     }
 }

@@ -7,7 +7,7 @@ use crate::tui::query::Query;
 use crate::tui::view::{CausalFilter, Panes, View};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::EventId;
-use squall_explore::job;
+use squall_explore::job::Job;
 
 /// Everything that the rows depend on, in a form that another thread can use.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ impl RowFilter {
         panes.is_unfolded = self.is_unfolded;
     }
 
-    pub(crate) fn select(&self, recording: &Recording) -> Vec<EventId> {
+    pub(crate) fn select(&self, recording: &Recording, job: &Job) -> Vec<EventId> {
         let (first, last) = (EventId(1), recording.last_event_id());
         let cones =
             self.keep.map(|(keep, at)| (keep, CausalCones::new(recording, at, first, last)));
@@ -54,7 +54,7 @@ impl RowFilter {
                 && self.is_candidate(recording, event)
                 && self.query.as_ref().is_none_or(|query| query.matches(recording, event))
         };
-        let events = recording.events().take_while(|_| !job::is_cancelled());
+        let events = recording.events().take_while(|_| !job.is_cancelled());
         events.filter(is_visible).map(|event| event.id).collect()
     }
 

@@ -18,6 +18,7 @@ use crate::what_if::{
 use ratatui::buffer::Buffer;
 use squall_engine::event::Event;
 use squall_engine::ids::EventId;
+use squall_explore::job::Job;
 use squall_explore::repro::Origin;
 use std::mem::discriminant;
 use std::rc::Rc;
@@ -77,6 +78,7 @@ enum Activity {
 }
 
 type TaskResult = Result<Done, String>;
+type Scan = Box<dyn FnOnce(&Recording, &Job) -> Done + Send>;
 
 /// The result of a task.
 enum Done {
@@ -235,7 +237,7 @@ impl<'a> Session<'a> {
                 let search = navigation::prepare_search(view, forward);
                 self.scan(
                     Activity::Search,
-                    Box::new(move |run| Done::Match { found: search(run), forward }),
+                    Box::new(move |run, job| Done::Match { found: search(run, job), forward }),
                 );
             }
         }
@@ -244,7 +246,7 @@ impl<'a> Session<'a> {
     fn scan_logs(&mut self, filter: LogFilter) {
         self.scan(
             Activity::Logs,
-            Box::new(move |run| Done::Logs(filter.clone(), filter.select(run))),
+            Box::new(move |run, job| Done::Logs(filter.clone(), filter.select(run, job))),
         );
     }
 
@@ -257,19 +259,19 @@ impl<'a> Session<'a> {
             wanted.clone_from(&filter);
             self.scan(
                 Activity::Rows,
-                Box::new(move |run| Done::Rows(filter.clone(), filter.select(run))),
+                Box::new(move |run, job| Done::Rows(filter.clone(), filter.select(run, job))),
             );
         }
     }
 
     /// Starts work that reads the whole recording.
-    fn scan(&mut self, activity: Activity, work: Box<dyn FnOnce(&Recording) -> Done + Send>) {
+    fn scan(&mut self, activity: Activity, work: Scan) {
         let (run, recording) = (self.current, self.runs[self.current].recording.clone());
         if self.worker.is_none() {
-            return self.finish(run, Ok(work(&recording)));
+            return self.finish(run, Ok(work(&recording, &Job::default())));
         }
         self.tasks.retain(|task| (task.0, task.1) != (activity, run));
-        self.tasks.push((activity, run, Task::spawn(move || Ok(work(&recording)))));
+        self.tasks.push((activity, run, Task::spawn(move |job| Ok(work(&recording, job)))));
     }
 
     /// Starts work that runs plans, and cancels earlier such work. `work` gets the selected event.
@@ -282,9 +284,10 @@ impl<'a> Session<'a> {
         let mut result = Err(format_no_runner_message(&recording, self.command.as_deref(), at));
         if let (Some(worker), Some(origin)) = (&self.worker, self.origin.clone()) {
             self.tasks.retain(|task| !matches!(task.0, Activity::Story | Activity::Rerun));
-            let task = worker.submit(move |backend| {
-                backend
-                    .with_runner(&recording, &origin, &mut |it| result = work(it, &recording, at));
+            let task = worker.submit(move |backend, _, handles| {
+                backend.with_runner(&recording, &origin, handles, &mut |it| {
+                    result = work(it, &recording, at)
+                });
                 result
             });
             return self.tasks.push((activity, self.current, task));

@@ -7,6 +7,7 @@ use crate::tui::query::Query;
 use crate::tui::rows::RowFilter;
 use squall_engine::event::EventKind;
 use squall_engine::ids::EventId;
+use squall_explore::job::Job;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -305,7 +306,9 @@ impl View {
 
     /// Recomputes the visible rows from the active filters.
     pub fn rebuild_rows(&mut self, recording: &Recording) {
-        self.rows = Rc::new(RowFilter::new(recording, self, &Panes::default()).select(recording));
+        self.rows = Rc::new(
+            RowFilter::new(recording, self, &Panes::default()).select(recording, &Job::default()),
+        );
     }
 
     /// Returns the row index of the cursor, or of the next visible event if the cursor's event is

@@ -3,6 +3,7 @@
 mod assumptions;
 mod backpressure;
 mod check;
+mod classes;
 mod consistency;
 mod file_names;
 mod harness;

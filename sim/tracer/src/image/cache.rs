@@ -204,6 +204,7 @@ pub(crate) fn load_packed(path: &Path, cache: &Path) -> io::Result<(Archive, Str
         return Ok((index, repro));
     }
     let source = Source::open(path, &workspace.path.join("expanded"), cache.limits)?;
+    check_archive_format(&source)?;
     let index = serde_json::from_str(&source.read_text(pack::INDEX)?);
     let mut index: Archive = index.map_err(io::Error::from).map_err(about(pack::INDEX))?;
     let repro = source.open_file(pack::REPRO)?;
@@ -228,6 +229,20 @@ pub(crate) fn load_packed(path: &Path, cache: &Path) -> io::Result<(Archive, Str
     let loaded = (index, repro);
     ipc::send(&mut File::create(record)?, &loaded)?;
     Ok(loaded)
+}
+
+fn check_archive_format(source: &Source) -> io::Result<()> {
+    let version = match source.read_text(pack::FORMAT_FILE) {
+        Err(error) if error.kind() == ErrorKind::NotFound => "1".to_string(),
+        text => text?,
+    };
+    let (found, expected) = (version.trim(), pack::FORMAT);
+    if found != expected {
+        return invalid(format!(
+            "it has the archive format {found:.20}, and this squall reads format {expected}"
+        ));
+    }
+    Ok(())
 }
 
 /// Returns the directories of a cached image whose owner or mode is not the default (root, 0755). A

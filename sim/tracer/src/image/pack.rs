@@ -20,6 +20,10 @@ use std::path::{Path, PathBuf};
 use tar::{EntryType, Header};
 
 pub(super) const INDEX: &str = "squall.json";
+/// The file with the version of the archive's format. An archive without it has version 1. The
+/// version is not in [`INDEX`], because release 0.1.4 rejects unknown keys there.
+pub(super) const FORMAT_FILE: &str = "squall-format";
+pub(super) const FORMAT: &str = "1";
 pub(super) const REPRO: &str = "repro.json";
 const TRACE: &str = "repro.trace";
 /// The key that marks the configuration of a packed image.
@@ -55,6 +59,7 @@ pub(crate) fn write(request: &PackRequest, host: &Host) -> io::Result<Vec<UsedFi
     let mut encoder = GzEncoder::new(file, Compression::new(2));
     let mut archive = Builder::new(&mut encoder);
     append_text(&mut archive, INDEX, &json!(index).to_string())?;
+    append_text(&mut archive, FORMAT_FILE, &format!("{FORMAT}\n"))?;
     append_text(&mut archive, REPRO, &request.repro)?;
     append_file(&mut archive, TRACE, &request.trace)?;
     let (mut manifest, mut packed) = (Vec::new(), Vec::new());

@@ -37,6 +37,9 @@ def summarize_service(name: str, project: Table) -> Table:
         read_only.append(secret["target"])
         binds[secret["target"]] = project["secrets"][secret["source"]]["file"]
     conditions = {key: it["condition"] for key, it in service.get("depends_on", {}).items()}
+    aliases = [alias for it in networks for alias in it.get("aliases", [])]
+    domains = [project["networks"][key]["name"] for key in service["networks"]]
+    aliases += [f"{host}.{domain}" for host in [*aliases, name] for domain in domains]
     return {key: service.get(key) for key in COPIED_KEYS} | {
         "nodes": service.get("deploy", {}).get("replicas", 1),
         "image": service.get("image", f"{project['name']}-{name}"),
@@ -50,7 +53,7 @@ def summarize_service(name: str, project: Table) -> Table:
         "volumes": sorted(it["target"] for it in mounts if it["type"] == "volume"),
         "after": sorted(key for key, it in conditions.items() if it != "service_started"),
         "after_start": sorted(key for key, it in conditions.items() if it == "service_started"),
-        "aliases": [alias for it in networks for alias in it.get("aliases", [])],
+        "aliases": sorted(aliases),
         "address": networks[0].get("ipv4_address"),
     }
 
@@ -70,7 +73,7 @@ def summarize_kind(name: str, scenario: Table, directory: Path) -> Table:
         "volumes": sorted({*program.get("volumes", []), *mounts} - binds.keys()),
         "after": sorted(program.get("after", [])),
         "after_start": sorted(program.get("after_start", [])),
-        "aliases": [it for it in program.get("aliases", []) if not it.endswith("-{index}")],
+        "aliases": sorted(it for it in program.get("aliases", []) if "-{index}" not in it),
     }
 
 

@@ -310,7 +310,7 @@ fn serve_connection(mut stream: TcpStream, store: &Store, synced: bool) -> Optio
                 }
                 "+OK\r\n".to_string()
             }
-            _ => "-ERR what?\r\n".to_string(),
+            _ => "-ERR unknown command\r\n".to_string(),
         };
         drop(store);
         stream.write_all(response.as_bytes()).ok()?;

@@ -248,7 +248,7 @@ fn server_error_is_reported_if_all_requests_fail() {
     let report = run_ok("refusing", 1, &text);
     let violated = &report["outcome"]["ending"]["violated"];
     assert_eq!(violated["property"], "serves", "{report}");
-    assert_eq!(violated["sentence"], "no operation succeeded: n1 answers `-ERR what?`");
+    assert_eq!(violated["sentence"], "no operation succeeded: n1 answers `-ERR unknown command`");
     // The run passes if the server supports at least one of the operations.
     let report = run_ok("refusing", 1, &text.replace("add = 1", "add = 1, write = 1"));
     assert_eq!(report["outcome"]["ending"], "passed");

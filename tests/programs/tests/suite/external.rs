@@ -72,14 +72,18 @@ fn route_must_work_again_after_the_faults() {
     let run = |steps| SITE.run("again", &until_restart(SERVE, &format!("exec $S {steps}")));
     for (steps, problem) in [
         ("listen serve 502", "has returned 502 X"),
+        ("listen serve 404", "has returned 404 X"),
         ("listen", "has failed (no response within 10s)"),
         ("sleep 1", "has failed (connection refused)"),
     ] {
-        let sentence = format!("`GET web/` {problem} since web crashed at 3.0 s");
+        let sentence = format!("`GET web/` {problem} since 3.0 s; the faults ended");
         run(steps).assert_violates("serves/outage", &sentence);
     }
     run("listen then flaky serve 200").assert_violates("serves/outage", " times (500 X)");
-    run("listen serve 404").assert_passes(&[]);
+    // A route that only ever had a client error must give that response again.
+    let run = |later| SITE.run("again", &until_restart("exec $S listen serve 404", later));
+    run("exec $S listen serve 502").assert_violates("serves/outage", "has returned 502");
+    run("exec $S listen serve 404").assert_passes(&["no-successful-requests: "]);
 }
 
 fn outage_counts_only_if_it_lasts() {
@@ -88,7 +92,9 @@ fn outage_counts_only_if_it_lasts() {
         Site { checks, ..SITE }.run("lasts", &until_restart(SERVE, &later))
     };
     run("", 58).assert_passes(&[]);
-    run("", 62).assert_violates("serves/outage", "`checks.recovers_within` is 1m");
+    // The outage must reach into the second half of the tries, which begins 8 s after the limit.
+    run("", 66).assert_passes(&[]);
+    run("", 71).assert_violates("serves/outage", "`checks.recovers_within` is 1m");
     run("recovers_within = false", 999).assert_passes(&[]);
 }
 
@@ -105,10 +111,12 @@ fn availability_names_the_preceding_fault() {
 }
 
 fn failure_without_faults_is_no_violation() {
-    for (faults, change) in [(CRASH, "500"), ("", "500"), (CRASH, "flaky")] {
-        Site { faults, ..SITE }
-            .run("control", &format!("exec $S listen then {change} serve 200"))
-            .assert_passes(&["fails-without-faults: `GET web/` has "]);
+    let run = |faults, change| {
+        Site { faults, ..SITE }.run("control", &format!("exec $S listen then {change} serve 200"))
+    };
+    for faults in [CRASH, ""] {
+        run(faults, "500").assert_passes(&["stops-succeeding: `GET web/` has returned 500"]);
+        run(faults, "flaky").assert_passes(&[]);
     }
 }
 
@@ -160,7 +168,7 @@ fn declared_requests_work_in_any_scenario() {
     let site = Site { start: "boot", keys: "", checks, ..SITE };
     site.run("declared", SERVE).assert_passes(&[]);
     site.run("declared", &until_restart(SERVE, "exec $S listen then read-only serve 200"))
-        .assert_violates("serves/outage", "`POST web/orders` has failed 14 of 21 times (500 X)");
+        .assert_violates("serves/outage", "`POST web/orders` has returned 500 X");
 }
 
 fn ordinary_test_may_fail_only_during_the_faults() {
@@ -187,9 +195,10 @@ fn ordinary_test_may_fail_only_during_the_faults() {
         let error = printed("external-suite", 1, &site.scenario("exec $S listen serve 500"));
         assert!(error.contains("before any fault, the test `suite`"), "{error}");
     }
-    Site { keys: &service("mkdir once"), ..site }
-        .run("suite", SERVE)
-        .assert_passes(&["fails-without-faults: when it is repeated, the test `suite`"]);
+    Site { keys: &service("mkdir once"), ..site }.run("suite", SERVE).assert_passes(&[
+        "unreached-services: ",
+        "fails-without-faults: when it is repeated, the test `suite`",
+    ]);
 }
 
 fn job_may_exit_but_a_worker_may_not() {

@@ -42,6 +42,7 @@ mod network_faults;
 mod pacing;
 mod probe;
 mod races;
+mod recovery;
 mod requests;
 mod separate;
 mod sites;
@@ -88,6 +89,7 @@ const MODULES: &[&[Test]] = &[
     network_faults::TESTS,
     pacing::TESTS,
     races::TESTS,
+    recovery::TESTS,
     separate::TESTS,
     sites::TESTS,
     snapshots::TESTS,

@@ -18,6 +18,7 @@ tests![
     archive_has_only_used_files_and_works_in_every_command,
     archive_has_inherited_variables_only_if_the_run_needs_them,
     damaged_archive_is_one_error,
+    released_archive_and_exec_repro_still_fail,
 ];
 
 /// A directory with the project `old`, whose server fails after a second.
@@ -211,12 +212,32 @@ fn damaged_archive_is_one_error() {
     let path = top.path("r.squall.tgz");
     let mut tar = Command::new("gzip").arg("-dc").arg(&path).output().unwrap().stdout;
     let (middle, compressed) = (tar.len() / 2, fs::read(&path).unwrap());
+    // A member's contents follow its header of 512 bytes, which begins with its name.
+    let header = tar.chunks(512).position(|it| it.starts_with(b"squall-format\0")).unwrap();
+    let mut newer = tar.clone();
+    assert_eq!(std::mem::replace(&mut newer[512 * (header + 1)], b'2'), b'1');
     tar[middle] ^= 1;
-    for (bytes, problem) in
-        [(&tar[..], "layer 1"), (&compressed[..9999], "cannot use"), (&[], "missing")]
-    {
+    for (bytes, problem) in [
+        (&tar[..], "layer 1"),
+        (&compressed[..9999], "cannot use"),
+        (&[], "missing"),
+        (&newer, "archive format 2"),
+    ] {
         fs::remove_dir_all(top.path("cache")).unwrap();
         fs::write(&path, bytes).unwrap();
         assert_eq!(top.check("", "run r.squall.tgz", 2, problem).lines().count(), 1);
+    }
+}
+
+fn released_archive_and_exec_repro_still_fail() {
+    let top = Checkouts::new("released", COMMAND);
+    for (name, line) in [("archived.squall.tgz", "archived"), ("exec.json", "flaky")] {
+        fs::copy(format!("../released/f44fb4f/{name}"), top.path(name)).unwrap();
+        if cfg!(target_arch = "x86_64") {
+            top.check("", &format!("run {name}"), 1, &format!("status 3; its last lines: {line}"));
+            top.check("", &format!("verify {name}"), 1, "STILL FAILS");
+        } else {
+            top.check("", &format!("run {name}"), 2, "x86_64");
+        }
     }
 }

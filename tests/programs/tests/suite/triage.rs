@@ -8,6 +8,9 @@ tests![
     sweep_lists_common_traits_and_reopens_every_failure,
     log_pane_parses_filters_and_folds_lines,
     requests_replace_their_packets,
+    trace_without_classes_is_shown_like_one_with_them,
+    released_trace_is_shown_as_before,
+    payload_is_not_mistaken_for_a_control_packet,
     operation_before_a_fault_is_a_common_trait,
     shrinking_keeps_one_cause_in_one_group,
 ];
@@ -158,6 +161,42 @@ fn requests_replace_their_packets() {
     check(&rows, &["GET /first → 200 OK done", "GET /slow → (1.0 s) 200 OK done"], &packets);
     assert_eq!([rows.matches("/slow").count(), rows.matches("/ping").count()], [1, 1], "{rows}");
     check(&project.screen("s.trace", "pg"), &packets, &["→ 200"]);
+}
+
+fn trace_without_classes_is_shown_like_one_with_them() {
+    let project = Project::new("classes", REQUESTS);
+    project.squall(1, "run s.toml --seed 1 --trace new.trace");
+    let unzipped = Command::new("gzip").arg("-dc").arg(project.0.path().join("new.trace")).output();
+    let new = String::from_utf8(unzipped.expect("gzip is installed").stdout).unwrap();
+    check(&new, &[r#""has_classes":true"#, r#""class":{"topic":"connect"}"#], &[]);
+    let old = new.replace("classes\":", "unknown\":").replace("\"class\":", "\"unknown\":");
+    fs::write(project.0.path().join("old.trace"), old).unwrap();
+    for keys in ["j", "<Esc>", "pg"] {
+        let screen = project.screen("old.trace", keys).replace("old.trace", "new.trace");
+        assert_eq!(screen, project.screen("new.trace", keys));
+    }
+}
+
+/// The expected screens are the output of squall 0.1.4.
+fn released_trace_is_shown_as_before() {
+    let project = Project::new("released", "");
+    let trace = include_bytes!("../../../released/01cbaad/programs.trace");
+    fs::write(project.0.path().join("s.trace"), trace).unwrap();
+    let replay = "replay s.trace --headless --size 110x40";
+    let screens =
+        ["<Esc>G", "pg"].map(|keys| project.squall(0, &format!("{replay} --keys={keys}")));
+    assert_eq!(screens.concat(), include_str!("released_screens.txt"));
+}
+
+fn payload_is_not_mistaken_for_a_control_packet() {
+    let scenario = "
+        scenario = { protocol = 'programs', duration = '2s' }
+        cluster.nodes = { app = 1, web = 1 }
+        config.programs.web.command = ['sleep', '99']
+        config.programs.app.command = ['bash', '-c', 'echo accepts > /dev/udp/web1/53; sleep 99']";
+    let project = Project::new("payload", scenario);
+    project.squall(0, "run s.toml --seed 1 --trace s.trace");
+    check(&project.screen("s.trace", "g"), &["accepts"], &[]);
 }
 
 fn shrinking_keeps_one_cause_in_one_group() {

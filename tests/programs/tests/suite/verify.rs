@@ -119,6 +119,9 @@ fn edited_settings_of_a_program_apply_unless_the_test_has_changed() {
     let text = project.expect("verify it.json", 0, "has changed in it.toml: node.command");
     // After 30 passes, the 95% upper bound on the failure rate is 1 - 0.05^(1/30).
     assert!(text.contains("a rate below 9.5% is still possible"), "{text}");
+    edit("infinity']", "infinity']\nconfig.programs.node.ports = [80]");
+    project.expect("verify it.json", 1, "has changed the test, in config.programs.node.ports");
+    edit("\nconfig.programs.node.ports = [80]", "");
     edit("100ms", "1ms");
     project.expect("verify it.json", 1, "scenario.duration, so the repro keeps all of its");
     edit("format = 1", "format");

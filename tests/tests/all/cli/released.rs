@@ -270,12 +270,11 @@ fn released_sweeps_of_programs_keep_warnings_and_notes() {
         let summary: Value =
             serde_json::from_str(&run_expecting_exit(&merge, 0).out).expect("valid JSON");
         let gaps = &summary["gaps"]["released/scenarios/since-0.1.3/programs.toml"];
-        for (code, severity) in [
-            ("unused-faults", "warning"),
-            ("ambiguous-exit", "warning"),
-            ("thread-panic", "warning"),
-            ("periodic-lines", "not checked"),
-        ] {
+        let warnings =
+            ["unused-faults", "ambiguous-exit", "thread-panic"].map(|it| (it, "warning"));
+        // Only 0.1.3 wrote this note.
+        let note = (*release == "01cbaad").then_some(("periodic-lines", "not checked"));
+        for (code, severity) in warnings.into_iter().chain(note) {
             let has_code = |gap: &&Value| gap.to_string().contains(code);
             let gap = gaps.as_array().expect("a list").iter().find(has_code);
             assert!(gap.is_some_and(|gap| gap["severity"] == severity), "{code}: {gaps:#}");

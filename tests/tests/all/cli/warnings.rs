@@ -73,6 +73,7 @@ fn observations() -> Observations {
     let last_at = Time::ZERO + Span::millis(1500);
     let route =
         |client: &str, route: &str, [succeeded, rejected, failed, open]: [u64; 4]| RouteStats {
+            errors: Default::default(),
             client: client.to_string(),
             server: "api1".to_string(),
             port: 80,

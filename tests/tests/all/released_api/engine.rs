@@ -315,7 +315,7 @@ variants! {
 fields! { squall_engine::ids::EventId => (_) }
 methods! { impl for squall_engine::ids::EventId => BEGINNING }
 methods! { impl for squall_engine::ids::LocalTime => MAX ZERO as_nanos from_nanos since }
-methods! { impl for squall_engine::ids::NodeId => client index is_client node raw }
+methods! { impl for squall_engine::ids::NodeId => client from_index index is_client node raw }
 methods! { impl for squall_engine::ids::Time => MAX ZERO as_nanos from_nanos since }
 methods! { impl for squall_engine::ids::WallTime => MAX ZERO as_nanos from_nanos since }
 methods! { impl for squall_engine::latency::LatencyTable => new sample }
@@ -416,8 +416,8 @@ where
 fields! { squall_engine::network::Ring => { places, size } }
 fields! { squall_engine::network::Transit => { from, to } }
 methods! {
-    impl<N> for squall_engine::node::Context<'_, N> where [N: squall_engine::node::Node] => exit
-    notify_when_writable send_capacity
+    impl<N> for squall_engine::node::Context<'_, N> where [N: squall_engine::node::Node] => assume
+    exit notify_when_writable send_capacity
 }
 methods! {
     impl<'a, N> for squall_engine::node::Context<'a, N> where [N: squall_engine::node::Node] =>
@@ -450,7 +450,7 @@ fields! {
 methods! { impl for squall_engine::plan::Intent => from_planner source_of }
 variants! { squall_engine::plan::NamedDelivery => Drop, After(_) }
 variants! { squall_engine::plan::Obstacle => Budget(_), Interval, NoStorm, Cluster; _ }
-fields! { squall_engine::plan::OperationKind => { name, is_read, .. } }
+fields! { squall_engine::plan::OperationKind => { name, is_read, is_declared, .. } }
 fields! { squall_engine::plan::Override => { from, to, kind, nth, fate, copy } }
 methods! { impl for squall_engine::plan::Override => describe words }
 fields! {
@@ -488,17 +488,6 @@ where
     fn node(_: &Self::Config, _: squall_engine::protocol::Boot) -> Self::Node {
         unreachable!()
     }
-    fn ask(
-        _: squall_engine::protocol::Request<Self::Model>,
-        _: &squall_engine::protocol::Cluster<'_>,
-    ) -> (squall_engine::ids::NodeId, <Self::Node as squall_engine::node::Node>::Message) {
-        unreachable!()
-    }
-    fn answer(
-        _: <Self::Node as squall_engine::node::Node>::Message,
-    ) -> Option<squall_engine::protocol::Reply<Self::Model>> {
-        unreachable!()
-    }
 }
 variants! { squall_engine::protocol::Reconfigured => Done(_), Refused(_), Ask(_) }
 fields! { squall_engine::protocol::ReplyOf<A> => { process, number, .. } }
@@ -529,7 +518,9 @@ fields! {
     squall_engine::run::Outcome => { ending, cause, events, simulated, digest, stats, standings,
     chances, strikes, unfired, unsampled, bound_series, oversights, reproducible, detected_late }
 }
-methods! { impl for squall_engine::run::Outcome => is_detected_late violation why_not_injected }
+methods! {
+    impl for squall_engine::run::Outcome => is_detected_late is_discarded violation why_not_injected
+}
 methods! {
     impl for squall_engine::scenario::Document => cells error_at grid_cells has_key name parse
     parse_in_test protocol scenario set text unknown_protocol variations vary
@@ -561,7 +552,15 @@ variants! {
     squall_engine::scenario::Waiver => NoFaults, UnusedFaults, NoClients, NoOperations, NoReads,
     NoWrites, FailingOperations, IdleClients, UncheckedProperties, NoSamples, NoPackets, IdleNodes,
     RepeatedLines, UnexpectedExit, ThreadPanic, UnreadAssertions, OutdatedSdk, AmbiguousRole,
-    LongPolls; _
+    LongPolls, NoSuccessfulRequests, NoFinishedDrivers, FailsWithoutFaults, UnservedRoute,
+    MessageToNobody, TimerUnhandled, AnswersUnheard, AnswersConflict, PropertyUnchecked,
+    FinalReadsUnanswered, StoppedServing, StreamOverflow, SlotAsFile, OverlappingGroups,
+    UnconfirmedWrites, ReadinessUnchecked, RecoveryUnchecked, AmbiguousExit, LoopbackOnly,
+    Unhealthy, DriverInterrupted, UnknownTestCommand, LateStart, NoAssertionCatalog,
+    UncheckedViolation, RetriedOperations, RefusedSyscall, NotRepeatable, SampledStores,
+    SyncOutsideVolume, LongLoop, UnmatchedPoint, UnreachedPoint, AmbiguousRequest, EndedProcesses,
+    FailedRequests, OpenRequests, PeriodicLines, StoppedClients, StoppedLoop, UnmatchedRequests,
+    FutureCertificate, DiscardedRuns; _
 }
 methods! { impl for squall_engine::scenario::Waiver => ALL from_name name }
 variants! { squall_engine::scenario::bound::Bound => Span(_), Ratio(_), Rate(_), Number(_) }
@@ -576,7 +575,7 @@ variants! { squall_engine::scenario::budget::BudgetCategory => Down, Wiped, Cut 
 methods! { impl for squall_engine::scenario::budget::BudgetCategory => ALL key }
 fields! { squall_engine::scenario::facts::MeasureInfo => { name, about, unit, derived } }
 fields! { squall_engine::scenario::facts::PropertyInfo => { name, form, about } }
-fields! { squall_engine::scenario::fault::Address => { down, dns_delay, .. } }
+fields! { squall_engine::scenario::fault::Address => { down, dns_delay, unreachable, .. } }
 fields! { squall_engine::scenario::fault::AtSite => { nth, within, .. } }
 methods! { impl for squall_engine::scenario::fault::AtSite => new }
 fields! { squall_engine::scenario::fault::BeforeSync => { nth, within, across_blocks, .. } }
@@ -682,14 +681,19 @@ fields! {
     clog, hold, wipe, restart, disk, chance, slow, membership }
 }
 methods! { impl for squall_engine::scenario::tables::Chaos => rates }
-fields! { squall_engine::scenario::tables::ChaosAddress => { every, down, dns_delay, whom, .. } }
+fields! {
+    squall_engine::scenario::tables::ChaosAddress => { every, down, dns_delay, unreachable, whom, ..
+    }
+}
 fields! { squall_engine::scenario::tables::ChaosChance => { every, lasts, points, enabled, taken } }
 fields! {
     squall_engine::scenario::tables::ChaosClock => { every, lasts, drift, offset, jump, strobe }
 }
 methods! { impl for squall_engine::scenario::tables::ChaosClock => variants ways }
 fields! { squall_engine::scenario::tables::ChaosClog => { every, lasts } }
-fields! { squall_engine::scenario::tables::ChaosConnection => { every, actions, port, .. } }
+fields! {
+    squall_engine::scenario::tables::ChaosConnection => { every, actions, port, drop_all, .. }
+}
 fields! { squall_engine::scenario::tables::ChaosCrash => { every, down, whom, for_good, unsynced } }
 fields! { squall_engine::scenario::tables::ChaosDamage => { every, down, files, actions, .. } }
 fields! {

@@ -131,7 +131,10 @@ fields! { squall_explore::FinishedRun => { plan, report, wall_ns, judgement, pan
 methods! {
     impl for squall_explore::FinishedRun => aborted broken_off from_ending lost signature symptom
 }
-fields! { squall_explore::Gap => { is_vacuous, label, problem, fix, waiver, .. } }
+fields! {
+    squall_explore::Gap => { is_vacuous, label, problem, fix, waiver, is_denied, is_run_warning,
+    runs, .. }
+}
 methods! { impl for squall_explore::Gap => message severity }
 variants! {
     squall_explore::MissingCoverage => Point(_), Look(_), Sample(_), Strike(_, _), Fault(_, _),
@@ -209,7 +212,10 @@ variants! { squall_explore::explain::IngredientKind => Fault, Operation, Deliver
 fields! {
     squall_explore::explain::NearestPassingRun => { change, parting, common, fails, passes, plan }
 }
-fields! { squall_explore::explain::NeededDelays => { injected, remaining, delays, is_minimal, .. } }
+fields! {
+    squall_explore::explain::NeededDelays => { injected, remaining, delays, is_minimal,
+    shortest_stall_ns, .. }
+}
 fields! { squall_explore::explain::Options<'a> => { scope, stop, many, .. } }
 variants! {
     squall_explore::explain::RemovalResult => Same, SameAtOtherTimes, Other(_), Passes, Undecided,
@@ -239,14 +245,16 @@ methods! {
 }
 fields! { squall_explore::repro::ReproError => { place, message } }
 methods! { impl for squall_explore::repro::ReproError => at_key format_with_file in_file }
-fields! { squall_explore::repro::StoredRepro => { repro, shrunk, .. } }
+fields! { squall_explore::repro::StoredRepro => { repro, shrunk, notes, cause, variants, .. } }
 methods! { impl for squall_explore::repro::StoredRepro => is_shrunk new parse to_json }
 fields! {
-    squall_explore::repro_test::ReproReruns => { delayed_failure, original, unexercised, .. }
+    squall_explore::repro_test::ReproReruns => { delayed_failure, original, unexercised, variants,
+    .. }
 }
 methods! { impl for squall_explore::repro_test::ReproReruns => deciding_run }
 fields! {
-    squall_explore::repro_test::ReproTest => { run, delayed_failure, original, unexercised, .. }
+    squall_explore::repro_test::ReproTest => { run, delayed_failure, original, unexercised,
+    variants, .. }
 }
 variants! {
     squall_explore::shrink::Obstacle => NotRepeatable, Stopped, SearchLimit, WorkloadKept { property
@@ -274,7 +282,8 @@ methods! {
 variants! { squall_explore::shrink::StopReason => Complete, Spent, Stopped }
 methods! { impl for squall_explore::story::FirstEvents => lines }
 fields! {
-    squall_explore::story::Selection => { events, focus, aftermath, remarks, stack_traces, .. }
+    squall_explore::story::Selection => { events, focus, aftermath, remarks, stack_traces, outline,
+    .. }
 }
 fields! { squall_explore::story::Story => { roles, same, .. } }
 methods! { impl for squall_explore::story::Story => focus shows_output }

@@ -15,11 +15,11 @@ paths! {
 }
 paths! { squall::example => Copies Message Replica }
 paths! {
-    squall::guide => bugs_found catalogue checks ci code_coverage coming_from compose crash_states
-    debugging determinism exhaustive exit_codes faults first_protocol glossary histories hosting
-    images inspecting linux maelstrom network_faults program_faults programs protocols replay
-    running scenarios servers services shrinking speed stability strategies sweeping tasks threads
-    time_and_disk upgrading workloads
+    squall::guide => bugs_found catalogue checks ci code_coverage coming_from commands compose
+    concepts containers debugging exec exhaustive exit_codes external_services faults first_protocol
+    histories images inspecting introduction invariants keys linux operations programs protocols
+    recovery replay running scenarios services sharing shrinking speed stability sweeping tasks
+    threads time_and_disk troubleshooting upgrading verdicts verifying warnings workloads
 }
 paths! { squall::logs => Level LogFilter LogFilterError LogRecord enabled init record set_logger }
 paths! {
@@ -40,7 +40,7 @@ paths! {
     Key Kind Kv KvAnswer KvOp Latency LatencyTable Level Links LocalTime Loss Measure Model Moment
     MultiRegister MultiRegisterAnswer MultiRegisterOp NetworkModel Never NextId NoClients Node
     NodeId Nodes OperationSource Process Properties PropertyFailure Protocol Queue Ratio
-    Reconfigured Register RegisterAnswer RegisterOp Reply ReplyOf Request RequestOf Serialize
+    Reconfigured Register RegisterAnswer RegisterOp Reply ReplyOf Request RequestOf Roster Serialize
     Session Span SpanRange Stream TextKv TextKvAnswer TextKvOp Ticket Time UniqueIds Unit Unsynced
     View WallTime WitnessLog World at_rest hashed philox_hash scenario
 }
@@ -62,7 +62,7 @@ paths! { squall_scenarios => catalogue with_programs }
 fields! { squall::ByDebug<T> => (_) }
 methods! {
     impl for squall::Check => allow case check_determinism_every exhaustive faults finds holds
-    isolate named outcomes overlook plans scenario seed set strategy twice_every workloads
+    isolate named outcomes overlook plans scenario seed set strategy twice_every verify workloads
 }
 variants! { squall::Either<A, B> => Left(_), Right(_) }
 fields! { squall::Elapsed => {} }
@@ -71,7 +71,7 @@ methods! {
     impl<M> for squall::Handle<M> where [M: squall::Message] => broadcast id now peers random_span
     recv send send_when_writable session sleep sync
 }
-methods! { impl for squall::Programs => crash_states exhaustive finds holds seeds }
+methods! { impl for squall::Programs => crash_states exhaustive finds holds seeds verify }
 fields! { squall::channel::Closed => {} }
 methods! { impl<T> for squall::channel::OneshotReceiver<T> => recv wait }
 methods! { impl<T> for squall::channel::OneshotSender<T> => keep send try_send }

@@ -497,3 +497,9 @@ fn shared_methods_6<W>() {
 fn swim_methods() {
     let _ = squall_protocols::swim::Agent::belief;
 }
+
+// Former pages of the guide, which are now hidden aliases.
+paths! {
+    squall::guide => crash_states determinism glossary hosting maelstrom network_faults
+    program_faults servers strategies
+}

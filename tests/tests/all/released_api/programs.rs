@@ -31,7 +31,7 @@ fields! {
 }
 fields! { squall_programs::Driver => { name, on, command, every, within, .. } }
 variants! { squall_programs::Filesystem => Ext4, Posix; _ }
-fields! { squall_programs::FinalCheck => { name, on, command, within, .. } }
+fields! { squall_programs::FinalCheck => { name, on, command, within, history, .. } }
 fields! {
     squall_programs::Limits => { memory, disk, processes, open_files, file_size, stack, cpus,
     preempt, stall, stall_rare, stall_even, max_stall, preempt_at, yield_at, .. }
@@ -79,7 +79,8 @@ variants! {
 }
 variants! {
     squall_tracer::Error => Platform, OldKernel(_), Namespaces(_), Ptrace(_), UnknownUser(_), Exec {
-    program, reason }, Memory(_), Terminated, Failed { operation, reason }; _
+    program, reason }, Memory(_), Terminated, Failed { operation, reason }, StepLimit { nanos, stack
+    }; _
 }
 methods! {
     impl for squall_tracer::Tracer => begin_run default_memory end_run expect_branches handle
@@ -96,12 +97,12 @@ fields! {
 variants! { squall_tracer::image::Location<'a> => Path { path, tag }, Name(_); _ }
 fields! {
     squall_tracer::ipc::Boot => { name, hostname, address, seed, files, executables, user,
-    referenced, limits, preemption, yield_at, preempt_at, settings_table, delay_script, container,
-    .. }
+    referenced, limits, preemption, yield_at, preempt_at, settings_table, delay_script, working_dir,
+    loopback_latency, container, .. }
 }
 methods! { impl for squall_tracer::ipc::Boot => new }
 fields! { squall_tracer::ipc::BoundPort => { address, is_ipv6, is_tcp, .. } }
-variants! { squall_tracer::ipc::ClientAction => Connect { from, port }, Send(_), Reset; _ }
+variants! { squall_tracer::ipc::ClientAction => Connect { from, port }, Send(_), Reset, Close; _ }
 variants! { squall_tracer::ipc::ClientEvent => Connected, Data(_), Closed, Dropped; _ }
 fields! { squall_tracer::ipc::ClientId => (_) }
 fields! { squall_tracer::ipc::Clock => { monotonic, wall } }
@@ -117,14 +118,14 @@ variants! {
 fields! { squall_tracer::ipc::ConnectionFault => { id, action, peers, port, count, seed, .. } }
 fields! {
     squall_tracer::ipc::Container => { image, working_dir, volumes, hidden, tmpfs, read_only,
-    writable, .. }
+    writable, may_restart, is_restarted, mounts, .. }
 }
 fields! { squall_tracer::ipc::Core => { path, executable, libraries, .. } }
 fields! { squall_tracer::ipc::CoreSettings => { directory, size_limit, includes_failed_exits, .. } }
 fields! { squall_tracer::ipc::CoverageReport => { files, problems, .. } }
 fields! {
-    squall_tracer::ipc::CoveredBlock => { start, end, statements, is_gap, is_skipped, is_reached,
-    is_confirmed, .. }
+    squall_tracer::ipc::CoveredBlock => { start, end, statements, function_lines, is_gap,
+    is_skipped, is_reached, is_confirmed, .. }
 }
 fields! { squall_tracer::ipc::CoveredFile => { name, path, blocks, .. } }
 fields! { squall_tracer::ipc::Crash => { name, signal, at, stack, .. } }
@@ -148,7 +149,8 @@ fields! { squall_tracer::ipc::Frame => { file, offset, function, source, is_inli
 variants! {
     squall_tracer::ipc::Input => Boot(_), Spawn(_, _), Stdin(_, _), Terminate(_), Kill, PowerLoss {
     survival, seed }, PowerLossAs(_), Wipe { backup }, Damage(_), BeginFault(_, _), EndFault(_),
-    Packet(_), SyncDone { id, ok }, Client(_, _), BreakConnections(_), NetworkRules(_); _
+    Packet(_), SyncDone { id, ok }, Client(_, _), BreakConnections(_), NetworkRules(_), SyncDisk,
+    CloseStdin(_); _
 }
 fields! { squall_tracer::ipc::JobId => (_) }
 fields! {
@@ -159,9 +161,12 @@ methods! { impl for squall_tracer::ipc::Limits => MAX_CPUS }
 fields! { squall_tracer::ipc::Losses => { writes, others, .. } }
 variants! {
     squall_tracer::ipc::NetworkEvent => Broken { fault, action, peer, port, outgoing }, Lookup {
-    name, fails, delay }; _
+    name, fails, delay }, UnknownName(_), Discarded; _
 }
-fields! { squall_tracer::ipc::NetworkRules => { hosts, dns, cuts, fixed_addresses, .. } }
+fields! {
+    squall_tracer::ipc::NetworkRules => { hosts, dns, cuts, groups, fixed_addresses, unreachable, ..
+    }
+}
 fields! { squall_tracer::ipc::NodeDump => { processes, files, durable_files, omissions, .. } }
 fields! { squall_tracer::ipc::Output => { job, stream, bytes, .. } }
 variants! {
@@ -169,36 +174,38 @@ variants! {
 }
 methods! { impl for squall_tracer::ipc::Packet => destination payload source }
 fields! {
-    squall_tracer::ipc::Preemption => { preempt_ppm, stall_ppm, max_stall, has_even_stalls, .. }
+    squall_tracer::ipc::Preemption => { preempt_ppm, stall_ppm, max_stall, has_even_stalls,
+    sync_stall, yields_at_all_sites, step_time, .. }
 }
 fields! { squall_tracer::ipc::ProcessDump => { pid, arguments, exit, runtime, stacks, core, .. } }
 methods! { impl for squall_tracer::ipc::ProcessDump => debugger_commands }
 variants! { squall_tracer::ipc::ProcessEvent => Bound(_), Exited(_), Started(_), Uncaught(_); _ }
 fields! {
-    squall_tracer::ipc::ProcessExit => { name, pid, command, lifetime, parent, ancestors,
-    has_own_child, is_background, remaining, status, is_main, has_other_main, ports,
-    remaining_ports, .. }
+    squall_tracer::ipc::ProcessExit => { name, pid, command, executable, was_started, lifetime,
+    parent, ancestors, has_own_child, is_background, remaining, status, is_main, has_other_main,
+    ports, remaining_ports, .. }
 }
-fields! { squall_tracer::ipc::ProcessStart => { name, command, is_main, .. } }
+fields! { squall_tracer::ipc::ProcessStart => { name, command, executable, is_main, .. } }
 fields! { squall_tracer::ipc::RareSites => { job, interval, max_stall, even_stall, .. } }
 methods! { impl for squall_tracer::ipc::RareSites => new }
 fields! {
     squall_tracer::ipc::Request => { node, clock, run_time, disk_full, paused, inputs,
-    stops_before_changes, rare_sites, survey, dump, ends_coverage, .. }
+    stops_before_changes, rare_sites, survey, dump, ends_coverage, pack, wants_stacks, .. }
 }
 fields! {
-    squall_tracer::ipc::Response => { packets, clients, accepted, wake, output, syncs,
-    syncs_across_blocks, network, listening, connections, exits, processes, lost, fault_notes,
-    has_fault_had_effect, effective_faults, losses, has_written, next_change, rare_site,
-    crash_states, found_points, reached_points, delays, dumps, coverage, crash, warnings,
-    has_unread_sdk, .. }
+    squall_tracer::ipc::Response => { packets, clients, accepted, taps, has_sockets, wake, output,
+    syncs, syncs_across_blocks, network, listening, connections, exits, processes, lost,
+    fault_notes, has_fault_had_effect, effective_faults, losses, has_written, next_change,
+    rare_site, crash_states, found_points, reached_points, delays, dumps, stacks, coverage,
+    used_files, exit_delay, crash, warnings, has_unread_sdk, .. }
 }
 variants! { squall_tracer::ipc::Runtime => Native, Go, Jvm, Python; _ }
 methods! { impl for squall_tracer::ipc::Segment => kind sequence }
 variants! { squall_tracer::ipc::SegmentKind => Syn, SynAck, Data, Fin, Reset, Ack; _ }
 fields! {
-    squall_tracer::ipc::Settings => { hosts, has_name_faults, keep, syscall_log, cores, tcp, disk,
-    shuffle_threads, can_exhaust, measures_coverage, has_images, .. }
+    squall_tracer::ipc::Settings => { hosts, has_name_faults, shuffles_addresses, keep, syscall_log,
+    cores, tcp, disk, shuffle_threads, can_exhaust, measures_coverage, has_images,
+    has_shared_mounts, host_files, .. }
 }
 fields! { squall_tracer::ipc::SourceLine => { path, line, .. } }
 fields! { squall_tracer::ipc::Stack => { owner, frames, .. } }
@@ -224,5 +231,5 @@ fields! { squall_tracer::ipc::UnsyncedWrite => { path, bytes, survived, leaves_z
 methods! { impl for squall_tracer::ipc::UnsyncedWrite => is_intact is_torn }
 variants! {
     squall_tracer::ipc::Warning => Refused(_), NotRepeatable(_), SampledStores,
-    SyncOutsideVolume(_), LongLoop; _
+    SyncOutsideVolume(_), LongLoop, SyncOutsideDisk(_), Certificate { path, not_before }; _
 }

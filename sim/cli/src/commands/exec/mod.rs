@@ -20,7 +20,7 @@ use files::Store;
 use runner::{Failure, Runner, Trial, Unit};
 use scenario::Template;
 use squall_engine::run::Ending;
-use squall_explore::prefix_cache::PrefixCache;
+use squall_explore::RunHandles;
 use squall_explore::repro::{FailureRate, Family, StoredRepro};
 use squall_explore::verify::needs_measuring;
 use std::ops::RangeInclusive;
@@ -114,8 +114,8 @@ pub(crate) fn exec(
     }
     options.outputs.iter().try_for_each(|path| store.add_output(path, &directory))?;
 
-    let _scope = PrefixCache::default().enter();
-    let (mut runner, keep) = (Runner::new(subject, timeout), store.keep_directory());
+    let handles = RunHandles::with_new_cache();
+    let (mut runner, keep) = (Runner::new(subject, timeout, &handles), store.keep_directory());
     let name = program.file_name().unwrap_or_default().to_string_lossy();
     let whole = Unit::new(&template, &name, &command)?;
     let first = runner.run(&whole, *seeds.start(), keep.as_deref())?;

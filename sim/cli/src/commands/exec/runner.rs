@@ -7,12 +7,12 @@ use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::sorted::sort_small_by_key;
 use squall_engine::subject::{OutputPaths, Planner, Subject};
-use squall_explore::console_tap::{Chunk, ConsoleTap, run_jobs};
-use squall_explore::prefix_cache::PrefixCache;
+use squall_explore::console_tap::{Chunk, ConsoleTap};
 use squall_explore::repro::{Origin, Repro};
 use squall_explore::symptom::UNDECIDED_SIGNATURE;
 use squall_explore::watchdog::Watchdog;
 use squall_explore::{Executor, FinishedRun};
+use squall_explore::{RunHandles, run_jobs};
 use std::ops::RangeInclusive;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -147,11 +147,12 @@ pub(super) struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
-    pub(super) fn new(subject: &'a dyn Subject, timeout: Duration) -> Self {
+    pub(super) fn new(subject: &'a dyn Subject, timeout: Duration, handles: &RunHandles) -> Self {
         let tap = ConsoleTap::default();
         let watched = tap.clone();
         let watchdog = Watchdog::for_worker(timeout, move |hang| watched.abort(hang.to_string()));
-        Runner { subject, timeout, tap, executor: Executor::untimed(subject, watchdog) }
+        let executor = Executor::untimed(subject, watchdog).with_handles(handles);
+        Runner { subject, timeout, tap, executor }
     }
 
     /// Runs a unit, and copies the node's files to the directory `keep`.
@@ -166,7 +167,7 @@ impl<'a> Runner<'a> {
         paths.keep = keep.map(String::from);
         self.executor.save_next_run(paths);
         let (result, tapped) =
-            self.tap.record(|| self.executor.run_without_history(plan.clone(), None));
+            self.executor.with_tap(&self.tap, |it| it.run_without_history(plan.clone(), None));
         let run = match tapped.hang {
             Some(diagnosis) => FinishedRun::from_ending(plan, Ending::Undecided(diagnosis)),
             None => result?,
@@ -189,8 +190,8 @@ impl<'a> Runner<'a> {
         let tasks = Mutex::new(seeds.flat_map(|seed| units.iter().map(move |unit| (unit, seed))));
         let next = || tasks.lock().ok()?.next();
         let (subject, timeout, error) = (self.subject, self.timeout, OnceLock::new());
-        run_jobs(jobs, &|| {
-            let mut runner = Runner::new(subject, timeout);
+        run_jobs(jobs, self.executor.handles(), &|handles| {
+            let mut runner = Runner::new(subject, timeout, handles);
             while error.get().is_none()
                 && !stop()
                 && let Some((unit, seed)) = next()
@@ -212,9 +213,9 @@ impl<'a> Runner<'a> {
     pub(super) fn record_repro(&mut self, trial: &Trial) -> (Repro, bool) {
         let (plan, origin) = (&trial.plan, &trial.origin);
         if trial.has_verdict() {
-            let _scope = PrefixCache::bypass();
-            let record = || self.executor.record_repro(plan.clone(), origin.clone());
-            if let (Ok(repro), _) = self.tap.record(record)
+            let _bypass = self.executor.handles().bypass_cache();
+            let record = |it: &mut Executor<'_>| it.record_repro(plan.clone(), origin.clone());
+            if let (Ok(repro), _) = self.executor.with_tap(&self.tap, record)
                 && repro.digest == Some(trial.outcome.digest.to_string())
             {
                 return (repro, true);

@@ -5,7 +5,7 @@ use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::ops::inputs::parse_duration;
 use crate::ops::test_harness::EXEC_SCENARIO;
-use crate::output::toml::{quote, quote_all};
+use squall_config::toml::{quote, quote_all};
 use squall_engine::scenario::Document;
 use squall_engine::subject::{Planner, Subject};
 use squall_explore::repro::Origin;

@@ -3,8 +3,8 @@
 use super::scenario_file::{self, command_examples};
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
-use crate::ops::compose::{self, Kind, Remarks, Runtime, Translation, comment};
 use crate::output::formatting::shell_quote;
+use squall_config::compose::{self, Kind, Remarks, Runtime, Translation, comment};
 use squall_engine::scenario::Document;
 use std::path::Path;
 

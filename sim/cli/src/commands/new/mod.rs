@@ -86,6 +86,8 @@ pub(crate) fn create_project(
     let files = render_templates(name, &source);
     create_directory(path, &files, console)?;
     let path = shell_quote(path);
+    console
+        .print_line(&format!("try     cd {path} && SQUALL_SEEDS=20 cargo test --profile quick"))?;
     console.print_line(&format!("test    cd {path} && cargo test"))?;
     console.print_line(&format!(
         "run     cd {path} && cargo run --features cli -- run crashes --seed 1"

@@ -4,7 +4,7 @@ use super::scenario_file::{self, command_examples};
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::output::formatting::shell_quote;
-use crate::output::toml::{quote, quote_all};
+use squall_config::toml::{quote, quote_all};
 use std::path::Path;
 
 const TEMPLATE: &str = include_str!("../../../template/program.toml.txt");

@@ -18,6 +18,7 @@ use crate::ops::what_if;
 use crate::options::{LogArgs, SearchArgs, SourceArgs, describe_source, heading};
 use crate::output::formatting::{shell_quote, shell_quote_path};
 use crate::output::shrink_summary::format_shrink_summary;
+use squall_explore::RunHandles;
 use squall_explore::explain::Scope;
 use squall_explore::files;
 use squall_explore::repro::Origin;
@@ -105,8 +106,9 @@ fn render_report(
                 console.eprint_line(&line);
             }
             if shrunk.is_smaller() {
+                let (plan, handles) = (shrunk.result.plan, &RunHandles::default());
                 recording =
-                    record_run(subject, shrunk.result.plan, limits.handler_timeout, console.clock)?;
+                    record_run(subject, plan, limits.handler_timeout, handles, console.clock)?;
                 verbs.insert(1, "shrink");
                 is_shrunk = true;
             }

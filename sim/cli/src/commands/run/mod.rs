@@ -19,6 +19,7 @@ pub(crate) use args::RunArgs;
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
+use crate::host::slow_build;
 use crate::ops::inputs::SelectedScenario;
 use crate::ops::skipping::select_runnable_scenarios;
 use crate::ops::{inputs, repro_file};
@@ -62,22 +63,21 @@ pub(crate) fn run(
         select_runnable_scenarios(catalogue, &options.scenarios, &options.settings(), console)?;
     let several = selected.len() > 1;
     let single_seed = match &seeds {
-        SeedSelection::Many(_) => None,
         SeedSelection::One(seed) if !several => Some(*seed),
         SeedSelection::Random if !several => Some((console.entropy)()),
-        SeedSelection::One(_) | SeedSelection::Random => None,
+        _ => None,
     };
     if let (Some(seed), [selected]) = (single_seed, selected.as_slice()) {
+        slow_build::note_for_programs(selected.planner.subject(), console);
         return run_single_seed(selected, seed, options, console, &mut watchdog);
     }
     reject_single_run_options(options)?;
-    let (range, single) = match seeds {
-        SeedSelection::Many(range) => (range, false),
-        SeedSelection::One(seed) => (seed..=seed, true),
-        SeedSelection::Random => {
-            let seed = (console.entropy)();
-            (seed..=seed, true)
-        }
+    let single = !matches!(seeds, SeedSelection::Many(_));
+    let only = |seed| seed..=seed;
+    let range = match seeds {
+        SeedSelection::Many(range) => range,
+        SeedSelection::One(seed) => only(seed),
+        SeedSelection::Random => only((console.entropy)()),
     };
     if several || range.start() != range.end() {
         reject_output_paths(&selected, *range.start(), options)?;
@@ -88,6 +88,7 @@ pub(crate) fn run(
             warn_if_chaos_faults_cannot_occur(scenario, console);
         }
     }
+    slow_build::note(console);
     let variants = selected.into_iter().map(SelectedScenario::into_variant);
     if single {
         return multi_run::run_scenarios(variants.collect(), *range.start(), options, console);

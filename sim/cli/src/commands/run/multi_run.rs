@@ -19,8 +19,8 @@ use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::subject::{OutputPaths, PlanError, Subject};
 use squall_engine::trace::Reader;
+use squall_explore::RunHandles;
 use squall_explore::determinism::Observer;
-use squall_explore::prefix_cache::PrefixCache;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{
     Finding, Findings, RunSpace, Shard, StrategyKind, Sweep, SweepEnvironment, Task, Variant, sweep,
@@ -341,14 +341,15 @@ impl SweepEnvironment for RunHost<'_> {
         lock(&self.hangs).set_current_task(thread, task.map(|task| task.number));
     }
 
-    fn run(
+    fn run_with_handles(
         &self,
         subject: &dyn Subject,
         plan: Plan,
         reader: Option<&mut dyn Reader>,
         watchdog: &mut Watchdog,
+        handles: &RunHandles,
     ) -> Result<FinishedRun, PlanError> {
-        let mut executor = Executor::new(subject, self.clock, watchdog);
+        let mut executor = Executor::new(subject, self.clock, watchdog).with_handles(handles);
         // Runs cannot overwrite each other's saved files, because `squall run` rejects
         // `--keep` and `config.keep` when there is more than one seed.
         executor.keep_next_run();
@@ -363,7 +364,7 @@ impl SweepEnvironment for RunHost<'_> {
         let Some(checks) = self.checks.as_ref().filter(|checks| checks.wants(plan.seed)) else {
             return executor.run_without_history(plan, readers.as_reader());
         };
-        let _scope = PrefixCache::bypass();
+        let _bypass = handles.bypass_cache();
         let mut observer = Observer::default();
         let run = executor.run(plan, readers.and(Some(&mut observer)).as_reader())?;
         checks.check(&mut executor, &run, observer, self.handler_timeout);

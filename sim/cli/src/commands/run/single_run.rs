@@ -21,7 +21,7 @@ use crate::output::event_log::EventLog;
 use crate::output::json;
 use crate::output::verdict::{VerdictInput, format_heading, format_verdict};
 use squall_engine::plan::Plan;
-use squall_engine::subject::{OutputPaths, Subject};
+use squall_engine::subject::{OutputPaths, PlanKey, ProgramPlan, Subject};
 use squall_explore::breakpoint::Breakpoint;
 use squall_explore::capture::Capture;
 use squall_explore::determinism::Observer;
@@ -221,8 +221,15 @@ fn execute_first_run(
         (console.paint, subject.capabilities().expensive_runs || options.runs_once());
     let (out, json) = (&mut *console.out, options.json);
     let (prints, only_logs) = (options.events || options.logs, !options.events);
-    let has_programs = subject.capabilities().external_processes;
-    let log = EventLog { out, paint, json, only_logs, flush, has_programs, error: None };
+    let log = EventLog {
+        out,
+        paint,
+        json,
+        only_logs,
+        flush,
+        error: None,
+        boot_lines: Default::default(),
+    };
     let mut log = prints.then_some(log);
     // An updating line would garble the events, which may reach the same terminal through a pipe.
     let in_place = console.err_is_terminal && !prints;
@@ -277,10 +284,14 @@ fn check_stale_repro<'a>(
 fn changed_settings(case: &RunCase<'_>, plan: &Plan) -> Vec<SettingChange> {
     let planner = repro_file::planner_from_origin(case.subject, &case.origin);
     let original = planner.and_then(|planner| planner.plan(case.origin.seed.parse().ok()?).ok());
-    let mut changes = original.map(|original| diff_settings(&original, plan)).unwrap_or_default();
-    // `config.host` describes the host and is not a setting. `note_host_differences` reports it.
-    changes.retain(|change| !change.key.starts_with("config.host"));
-    changes
+    let Some(mut original) = original else { return Vec::new() };
+    let mut plan = plan.clone();
+    if case.subject.starts_programs() {
+        // `note_host_differences` reports what differs on the host.
+        ProgramPlan(&mut original).remove(&[PlanKey::Host]);
+        ProgramPlan(&mut plan).remove(&[PlanKey::Host]);
+    }
+    diff_settings(&original, &plan)
 }
 
 /// Prints the verdict of a run. For a stale repro, prints the verdict of its deciding rerun.

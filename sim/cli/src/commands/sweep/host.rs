@@ -6,6 +6,7 @@ use crate::host::console::{Console, create_hang_watchdog};
 use squall_engine::plan::Plan;
 use squall_engine::subject::{PlanError, Subject};
 use squall_engine::trace::Reader;
+use squall_explore::RunHandles;
 use squall_explore::code_coverage::Collector;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::failures::FailureStore;
@@ -68,14 +69,15 @@ impl SweepEnvironment for SweepHost<'_> {
         self.deadline
     }
 
-    fn run(
+    fn run_with_handles(
         &self,
         subject: &dyn Subject,
         plan: Plan,
         reader: Option<&mut dyn Reader>,
         watchdog: &mut Watchdog,
+        handles: &RunHandles,
     ) -> Result<FinishedRun, PlanError> {
-        let mut executor = Executor::new(subject, self.clock, watchdog);
+        let mut executor = Executor::new(subject, self.clock, watchdog).with_handles(handles);
         if self.failures.is_some() && subject.starts_programs() {
             executor.run(plan, reader)
         } else {

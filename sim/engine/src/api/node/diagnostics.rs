@@ -2,6 +2,7 @@
 //! handlers.
 
 use super::{Context, Node};
+use crate::api::effect::OUTPUT_TAG;
 use crate::api::side_channel::Remark;
 use crate::base::ids::LocalTime;
 use crate::base::warning_codes::Waiver;
@@ -95,6 +96,12 @@ impl<N: Node> Context<'_, N> {
         if self.env.text_enabled {
             self.push_remark(&text, None);
         }
+    }
+
+    /// Like [`Context::note`], for a preview of what a real program has printed.
+    #[doc(hidden)]
+    pub fn note_output(&mut self, text: &dyn Display) {
+        self.note(format_args!("{OUTPUT_TAG}{text}"));
     }
 
     /// Like [`Waits::report_stopped_serving`], for a node that already knows it in a handler.

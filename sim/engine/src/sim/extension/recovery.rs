@@ -10,7 +10,7 @@ use super::retries::Batch;
 use crate::api::decider::Decider;
 use crate::api::host::Host;
 use crate::api::monitor::PropertyFailure;
-use crate::api::processes::{REFUSABLE_CLASS, RecoveryProbes};
+use crate::api::processes::{REFUSABLE_CLASS, RecoveryProbes, TryContext};
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, Time};
 use crate::base::sorted::VecMap;
@@ -101,9 +101,17 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         // The workload's clients may have been stuck on a permanently failed node. Probes try other
         // nodes.
         let any_lost = self.core.nodes.iter().any(|node| node.lost);
+        // Tries need a whole cluster that answers, and their writes would void a convergence check.
+        let has_tries = self.host.judges_recovery()
+            && !any_lost
+            && self.core.extension.failure.is_none()
+            && self.core.plan.checks.consistency != Some(Consistency::Convergent);
         for (name, class) in self.summarise_operation_classes(&probes, since) {
             if !self.can_continue() {
                 return;
+            }
+            if has_tries && class.ever_succeeded {
+                continue;
             }
             let first_failure = class.sustained_failure(self.core.clients.calls(), calm_limit);
             let needs_probe = any_lost || name == REFUSABLE_CLASS;
@@ -120,6 +128,37 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 if self.core.extension.failure.as_ref().is_some_and(|it| it.property == SERVES) {
                     return;
                 }
+            }
+        }
+        if has_tries {
+            self.run_tries(since, limit, observe);
+        }
+    }
+
+    /// Invokes the operations that the host asks for, one at a time. After a failure the next
+    /// client takes over, because a client may be pinned to a node that no longer serves.
+    fn run_tries(&mut self, since: Time, limit: Span, observe: StepObserver<'_, Self>) {
+        let first_after_faults =
+            self.core.clients.calls().partition_point(|it| it.called_at < since);
+        let (deadline, clients, mut client) = (since + limit, self.core.clients.count() as u32, 0);
+        while self.can_continue() && client < clients {
+            let context =
+                TryContext { now: self.core.now, deadline, first_after_faults, client: client + 1 };
+            let Some((at, operation)) = self.host.next_try(&self.operations.history, context)
+            else {
+                return;
+            };
+            while self.can_continue() && self.step_or_wait(at, observe) {}
+            if !self.can_continue() {
+                return;
+            }
+            let event = self.issue_operation(client, 0, operation);
+            self.core.annotate(event, "recovery probe");
+            observe(self);
+            self.finish_operations(limit, observe);
+            if self.operations.history.operations.last().is_some_and(|it| it.answer().is_none()) {
+                self.core.clients.clear_preferred_node(client as usize);
+                client = (client + 1) % clients;
             }
         }
     }

@@ -20,7 +20,7 @@ pub use crashes::CrashLosses;
 pub(crate) use ledger::StatsAggregator;
 pub use observations::{
     EndedProcess, Observations, ObservedFailure, Outage, RepeatedLine, RouteAvailability,
-    RouteStats, UnresolvedName,
+    RouteStats, StuckLink, UnresolvedName,
 };
 pub use phases::{PhaseStats, PhaseValue};
 pub use time_series::{MeasureSeries, SampleSummary, TimeSeries};

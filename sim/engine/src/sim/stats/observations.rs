@@ -1,10 +1,10 @@
 //! Raw facts about what real programs did in a run. [`Stats`] cannot gain fields, so they are
 //! stored as JSON in the name of a measure's only part.
 
-use super::{MeasureStats, Stats, Tally};
+use super::{ErrorCounts, MeasureStats, Stats, Tally};
 use crate::base::ids::Time;
 use crate::base::measure::Distribution;
-use crate::base::sorted::VecSet;
+use crate::base::sorted::{VecSet, sort_small_by_key};
 use crate::base::units::Span;
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,11 @@ pub struct Observations {
     pub repeated_lines: Vec<RepeatedLine>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unresolved_names: Vec<UnresolvedName>,
+    /// Each service that listens on a port, and whether traffic reached it after the boot.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub reached_services: Vec<(String, bool)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub stuck_links: Vec<StuckLink>,
     /// Empty unless an assertion failed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<ObservedFailure>,
@@ -31,6 +36,18 @@ pub struct Observations {
     /// (route, fault kind, open) tuples. A fault of that kind began after a request to the route.
     /// `open` is true if such a request was still in flight at that moment.
     pub routes_before_faults: VecSet<(String, String, bool)>,
+}
+
+/// A service that no longer uses another after the faults, although it does without them.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StuckLink {
+    pub client: String,
+    pub server: String,
+    pub runs: u64,
+    /// The run that `sentence` describes.
+    pub seed: u64,
+    pub sentence: String,
 }
 
 /// A nonexistent host name that a node looked up.
@@ -87,6 +104,8 @@ pub struct RouteStats {
     pub latency_max: Option<Span>,
     pub last_success: Option<Time>,
     pub last_error: Option<String>,
+    #[serde(skip_serializing_if = "ErrorCounts::is_empty")]
+    pub errors: ErrorCounts,
     /// Present for the routes of the external client.
     pub availability: Option<RouteAvailability>,
 }
@@ -100,6 +119,25 @@ pub struct RouteAvailability {
     pub observed: Span,
     pub unavailable: Span,
     pub longest_outage: Option<Outage>,
+}
+
+impl RouteStats {
+    /// Formats the route's availability. A route that never succeeded has none.
+    #[must_use]
+    pub fn format_availability(&self) -> String {
+        match self.availability.as_ref().map(RouteAvailability::per_mille) {
+            Some(share) if self.succeeded > 0 => format!("{}.{}%", share / 10, share % 10),
+            _ => "never".to_string(),
+        }
+    }
+
+    /// Lists the route's errors by kind, as in `3 × 502 Bad Gateway, 1 × connection refused`.
+    #[must_use]
+    pub fn format_errors(&self) -> String {
+        let mut kinds: Vec<(&str, u64)> = self.errors.iter().collect();
+        sort_small_by_key(&mut kinds, |(_, count)| u64::MAX - count);
+        Vec::from_iter(kinds.iter().map(|(text, count)| format!("{count} × {text}"))).join(", ")
+    }
 }
 
 impl RouteAvailability {
@@ -178,7 +216,7 @@ impl Stats {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::{CrashLosses, ErrorCounts};
+    use crate::sim::CrashLosses;
 
     #[test]
     fn observations_share_the_measures_with_other_reserved_entries() {

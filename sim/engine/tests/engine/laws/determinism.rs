@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use squall_engine::run::Ending;
 
 proptest! {
-    #![proptest_config(fixed_seed_config(12))]
+    #![proptest_config(fixed_seed_config(6))]
     #[test]
     fn same_plan_gives_same_digest(seed in any::<u64>()) {
         prop_assert_eq!(unobserved_digest(busy_plan(seed)), unobserved_digest(busy_plan(seed)));

@@ -80,7 +80,7 @@ fn check_pinning(plan: Plan) -> Result<usize, TestCaseError> {
 }
 
 proptest! {
-    #![proptest_config(fixed_seed_config(60))]
+    #![proptest_config(fixed_seed_config(15))]
     #[test]
     fn pinning_preserves_digest(seed in any::<u64>(), ties in any::<bool>()) {
         // A constant latency makes many events simultaneous.

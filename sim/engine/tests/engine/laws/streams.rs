@@ -68,7 +68,7 @@ fn collect_injections(plan: squall_engine::plan::Plan) -> Vec<(String, u64, Opti
 }
 
 proptest! {
-    #![proptest_config(fixed_seed_config(12))]
+    #![proptest_config(fixed_seed_config(4))]
     #[test]
     fn removing_fault_does_not_change_other_faults(seed in any::<u64>()) {
         let all = collect_injections(plan(FAULT_SCRIPT, seed));

@@ -168,7 +168,7 @@ fn assert_valid_fault_schedule(nodes: &str, seed: u64) {
 }
 
 proptest! {
-    #![proptest_config(super::proptest_config())]
+    #![proptest_config(crate::laws::fixed_seed_config(50))]
 
     #[test]
     fn chaos_affects_only_a_minority_of_each_node_kind(

@@ -1,10 +1,9 @@
 //! Folds the packets of real programs into requests. Stories, `explain`, the replay and the report
 //! all use this module to decide which events get a row of their own.
 
-use super::programs::describe_program_event;
-use super::record::is_routine_effect;
 use crate::text::to_single_line;
 use serde::{Deserialize, Serialize};
+use squall_engine::class::{EventClass, Topic};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::logs::LogRecord;
@@ -100,13 +99,13 @@ pub struct Folding {
 
 impl Folding {
     /// Adds the next event with its log records. The event must include its text.
-    pub fn add(&mut self, event: &Event, logs: &[LogRecord]) {
+    pub fn add(&mut self, event: &Event, class: EventClass, logs: &[LogRecord]) {
         let mut entry = self.build_entry(event);
         let records = logs.iter().filter(|record| record.target == RequestRecord::TARGET);
         let requests: Vec<RequestRecord> =
             records.filter_map(|record| serde_json::from_str(&record.message).ok()).collect();
         if requests.is_empty() {
-            entry.fold = self.classify(event, entry.origin);
+            entry.fold = self.choose_fold(event, class, entry.origin);
         }
         for request in requests {
             // A response inherits the origin of its request, regardless of what woke the server.
@@ -150,13 +149,13 @@ impl Folding {
         Entry { id, at, handler, link, is_effect, origin, fold: Fold::Noise }
     }
 
-    fn classify(&mut self, event: &Event, origin: Origin) -> Fold {
+    fn choose_fold(&mut self, event: &Event, class: EventClass, origin: Origin) -> Fold {
         let input = event.text.as_deref().and_then(|it| it.split(" · ").next()).unwrap_or_default();
         let (from, to, is_lost) = match (event.kind, event.place) {
             (EventKind::Deliver { from, .. }, Some(to)) => (from, to, false),
             (EventKind::Lost { from, to, .. }, _) => (from, to, true),
-            (EventKind::Timer, _) if input == "Wake" => return Fold::Noise,
-            (EventKind::Effect, _) if is_routine_effect(input) || is_output_note(input) => {
+            (EventKind::Timer, _) if class.topic == Topic::Wake => return Fold::Noise,
+            (EventKind::Effect, _) if class.topic != Topic::NotableEffect || class.is_output(0) => {
                 return Fold::Noise;
             }
             (EventKind::Idle | EventKind::Synced, _) => return Fold::Noise,
@@ -166,14 +165,16 @@ impl Folding {
         if from.is_client() || to.is_client() {
             return if is_lost || to.is_client() { Fold::Shown } else { Fold::Detail };
         }
-        let mut parts = input.split("; ").filter(|part| !is_transport(part)).peekable();
-        if parts.peek().is_none() {
-            return if is_lost && input != "acknowledges" { Fold::Detail } else { Fold::Noise };
+        match class.topic {
+            Topic::Ack => Fold::Noise,
+            Topic::Handshake | Topic::Connect | Topic::Opaque if !is_lost => Fold::Noise,
+            Topic::Other => {
+                let is_periodic = origin == Origin::Timer
+                    && self.seen.insert((from, Some(to), format!(" {input}")), true).is_some();
+                if is_periodic { Fold::Detail } else { Fold::Shown }
+            }
+            _ => Fold::Detail,
         }
-        let is_detail = parts.all(|part| part.starts_with(RETRANSMITS) || part == "resets")
-            || origin == Origin::Timer
-                && self.seen.insert((from, Some(to), format!(" {input}")), true).is_some();
-        if is_detail { Fold::Detail } else { Fold::Shown }
     }
 
     fn fold_packets(&mut self, request: &RequestRecord, row: EventId) {
@@ -228,30 +229,12 @@ impl Folding {
     }
 }
 
-/// Returns the notes of a program's event, without the preview of its output.
+/// Returns true if notes follow the input of a program's event, besides previews of its output.
 #[must_use]
-pub fn program_notes(event: &Event) -> Vec<String> {
+pub fn has_notes(event: &Event, class: EventClass) -> bool {
     if !event.text.as_deref().is_some_and(|text| text.contains(" · ")) {
-        return Vec::new();
+        return false;
     }
-    let text = describe_program_event(event);
-    text.split(" · ").skip(1).filter(|note| !is_output_note(note)).map(String::from).collect()
-}
-
-/// Returns true for the note that previews what a program has printed.
-#[must_use]
-pub fn is_output_note(note: &str) -> bool {
-    note.starts_with("prints ")
-}
-
-/// Returns true if a segment has no human-readable payload. This is judged from the segment's text,
-/// because a trace stores nothing else about it.
-fn is_transport(text: &str) -> bool {
-    let text = text.strip_prefix(RETRANSMITS).unwrap_or(text);
-    let after_count = text.trim_start_matches(|it: char| it.is_ascii_digit());
-    matches!(text, "acknowledges" | "accepts" | "closes" | "… end of body")
-        || after_count.starts_with(" bytes")
-        || text.starts_with("connects to port ")
-        || text.starts_with("PostgreSQL ")
-        || text.strip_prefix("HTTP/2 ").is_some_and(|name| name.starts_with(char::is_alphabetic))
+    let output = event.output_notes(class);
+    event.describe().split(" · ").skip(1).any(|note| output.iter().all(|it| it != note))
 }

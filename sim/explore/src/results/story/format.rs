@@ -1,6 +1,5 @@
 //! Formats a failure excerpt as aligned lines of text.
 
-use super::folding::is_output_note;
 use super::format_event_location;
 use super::index::{EventIndex, input_kind, note_feature, notes};
 use super::record::PROGRAM_OUTPUT;
@@ -119,7 +118,7 @@ fn build_line(index: &EventIndex<'_>, id: EventId) -> StoryLine {
         (text[0], location) = (requests, names.join(" -> "));
     }
     if event.logs.iter().any(|record| record.target == PROGRAM_OUTPUT) {
-        text.retain(|part| !is_output_note(part));
+        text.retain(|part| event.output_notes.iter().all(|note| note != part));
     }
     StoryLine {
         id,

@@ -7,6 +7,7 @@
 
 use super::folding::{HANDOVER, RETRANSMITS};
 use super::record::BufferedEvent;
+use squall_engine::class::Topic;
 use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::trace::OperationRecord;
@@ -14,8 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum number of events to walk back from a retry when looking for its TCP handshake.
 const HANDSHAKE_EVENTS_MAX: usize = 24;
-/// The text prefixes of segments that have no payload.
-const CONTROL_TEXTS: [&str; 4] = ["connects to port ", "accepts", "closes", "resets"];
 
 /// A message between programs that belongs to an operation.
 #[derive(Clone, Copy, Debug)]
@@ -79,17 +78,18 @@ pub(super) fn content(event: &BufferedEvent) -> Option<Content<'_>> {
         _ => return None,
     };
     let text = event.text.get(prefix..)?.split(" · ").next()?;
-    let text = text.strip_prefix(RETRANSMITS).unwrap_or(text);
-    (!from.is_client() && !to.is_client() && text != "acknowledges").then_some((from, text))
+    let text = if event.class.is_retransmission { text.get(RETRANSMITS.len()..)? } else { text };
+    (!from.is_client() && !to.is_client() && event.class.topic != Topic::Ack)
+        .then_some((from, text))
 }
 
 /// Like [`content`], but omits the segments that only open or close connections.
 pub(super) fn payload(event: &BufferedEvent) -> Option<Content<'_>> {
-    content(event).filter(|content| !is_control(*content))
+    if is_control(event) { None } else { content(event) }
 }
 
-fn is_control((_, text): Content<'_>) -> bool {
-    text.split("; ").all(|part| CONTROL_TEXTS.iter().any(|start| part.starts_with(start)))
+fn is_control(event: &BufferedEvent) -> bool {
+    matches!(event.class.topic, Topic::Connect | Topic::Handshake | Topic::Reset)
 }
 
 impl<'a> Attribution<'a> {
@@ -110,9 +110,7 @@ impl<'a> Attribution<'a> {
             }
             _ => None,
         };
-        if matches!(event.kind, EventKind::Deliver { .. })
-            && !content(event).is_some_and(is_control)
-        {
+        if matches!(event.kind, EventKind::Deliver { .. }) && !is_control(event) {
             self.last_received.extend(event.place.zip(owner.map(|(operation, _)| operation)));
         }
         self.owners.extend(owner.map(|owner| (id, owner)));
@@ -130,7 +128,7 @@ impl<'a> Attribution<'a> {
         content: Content<'a>,
         caused_by: Option<EventId>,
     ) -> Option<EventId> {
-        let is_control = is_control(content);
+        let is_control = is_control(event);
         let owner = if is_control { caused_by } else { self.find_owner(id, content, caused_by) };
         let Some(owner) = owner else {
             self.background.insert(content);
@@ -146,7 +144,7 @@ impl<'a> Attribution<'a> {
             if matches!(event.kind, EventKind::Deliver { .. }) {
                 // Copies of a broadcast are not retries. Their `kind` and send time are equal.
                 let is_retry = |first: &EventId| self.events[first].kind != event.kind;
-                if !event.text.starts_with(RETRANSMITS) {
+                if !event.class.is_retransmission {
                     repeats = first.filter(is_retry);
                 }
                 first.get_or_insert(id);
@@ -167,10 +165,10 @@ impl<'a> Attribution<'a> {
             if has_waited || self.owners.contains_key(&id) {
                 return;
             }
-            if let Some(content) = content(event) {
+            if content(event).is_some() {
                 // Mark the handshake as control traffic, which ranks below payloads in a story.
                 handshake.push(OperationMessage { event: id, repeats: None, is_control: true });
-                if content.1.starts_with(CONTROL_TEXTS[0]) {
+                if event.class.topic == Topic::Connect {
                     return self.messages.entry(owner).or_default().extend(handshake);
                 }
             }

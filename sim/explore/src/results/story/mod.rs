@@ -19,15 +19,15 @@ mod stuck;
 mod surplus;
 
 #[doc(hidden)]
-pub use folding::{Fold, Folding, RETRANSMITS, RequestRecord, is_output_note, program_notes};
+pub use folding::{Fold, Folding, RETRANSMITS, RequestRecord, has_notes};
 pub use format::{FirstEvents, Story, WIDTH};
-pub use programs::describe_program_event;
+pub use programs::{describe_event, describe_program_event};
 pub use record::StoryBuilder;
 pub use select::Selection;
 
 pub(crate) use format::format_change;
-pub(crate) use programs::{describe_program_timer, describe_timer_effect};
-pub(crate) use record::{is_deferred_effect, is_routine_effect};
+pub(crate) use programs::describe_topic;
+pub(crate) use record::is_deferred_effect;
 
 #[doc(hidden)]
 pub use crate::compat::story::*;

@@ -4,10 +4,11 @@ use super::folding::{Folding, RequestRecord};
 use super::format::Story;
 use super::format_event_location;
 use super::index::EventIndex;
-use super::programs::describe_program_event;
+use super::programs::describe_event;
 use super::roles::{NodeRole, format_roles};
 use super::select::{Selection, Selector};
-use crate::results::causal_history::{ViewChange, diff_views, is_program};
+use crate::results::causal_history::{ViewChange, diff_views};
+use squall_engine::class::{EventClass, FieldClass, Topic};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::logs::LogRecord;
@@ -53,23 +54,29 @@ pub struct StoryBuilder {
 pub(super) struct BufferedEvent {
     pub(super) at: Time,
     pub(super) kind: EventKind,
+    pub(super) class: EventClass,
     pub(super) place: Option<NodeId>,
     pub(super) cause: EventId,
     pub(super) location: String,
     pub(super) text: String,
     /// The marks and notes of the handler's deferred effects.
     pub(super) notes: Vec<String>,
+    /// Those of `notes`, and the parts of `text`, that preview a program's output.
+    pub(super) output_notes: Vec<String>,
     pub(super) role_change: Option<NodeRole>,
     pub(super) changes: Vec<ViewChange>,
     pub(super) logs: Vec<LogRecord>,
     /// Whether a real program only woke up or got an acknowledgement.
     pub(super) is_idle: bool,
-    pub(super) sends_delayed_message: bool,
     /// Whether the nodes are real programs.
     pub(super) has_programs: bool,
 }
 
 impl BufferedEvent {
+    pub(super) fn delivers_retransmission(&self) -> bool {
+        self.class.is_retransmission && matches!(self.kind, EventKind::Deliver { .. })
+    }
+
     pub(super) fn changes_state(&self) -> bool {
         self.role_change.is_some() || !self.changes.is_empty()
     }
@@ -206,39 +213,42 @@ impl Reader for StoryBuilder {
         if let Some(id) = event.place {
             self.names.entry(id).or_insert_with(|| state.name(id));
         }
+        let is_program = |view: &View| view.classes().any(|class| class == FieldClass::Output);
         self.has_programs |= self.views.values().next().is_some_and(is_program);
-        let has_programs = self.has_programs;
+        let (has_programs, class) = (self.has_programs, state.class(event.id));
         let mut logs = state.logs(event.id);
         if has_programs {
-            self.folding.add(event, &logs);
+            self.folding.add(event, class, &logs);
         }
         logs.retain(|record| record.target != RequestRecord::TARGET);
         let buffered = BufferedEvent {
             at: event.at,
             kind: event.kind,
+            class,
             place: event.place,
             cause: event.cause,
             location: format_event_location(event, state),
-            text: if has_programs { describe_program_event(event) } else { event.describe() },
+            text: describe_event(event, class),
             notes: Vec::new(),
+            output_notes: event.output_notes(class),
             role_change: None,
             changes: Vec::new(),
-            sends_delayed_message: event.sends_delayed_message(),
             logs,
-            is_idle: matches!(event.text.as_deref(), Some("Wake" | "acknowledges"))
-                && has_programs
+            is_idle: matches!(class.topic, Topic::Wake | Topic::Ack)
+                && event.part_count() == 1
                 && self.folding.requests(event.id).is_empty(),
             has_programs,
         };
-        let is_routine = || is_routine_effect(event.text.as_deref().unwrap_or_default());
-        let note =
-            (event.kind == EventKind::Effect && !is_routine()).then(|| buffered.text.clone());
+        let note = (class.topic == Topic::NotableEffect).then(|| buffered.text.clone());
         self.events.insert(event.id, buffered);
         let changed = if is_in_window { self.track_view(event, state) } else { None };
         let has_handler = is_deferred_effect(event.kind) && self.events.contains_key(&event.cause);
         let handler = if has_handler { event.cause } else { event.id };
         let handler = self.events.get_mut(&handler).expect("the event was just buffered");
-        handler.notes.extend(note.filter(|_| has_handler));
+        if has_handler {
+            handler.notes.extend(note);
+            handler.output_notes.extend(event.output_notes(class));
+        }
         if let Some((role_change, changes)) = changed {
             handler.role_change = role_change.or(handler.role_change.take());
             handler.changes.extend(changes);
@@ -249,14 +259,6 @@ impl Reader for StoryBuilder {
 /// Returns true if the event continues the handler that its cause started.
 pub(crate) fn is_deferred_effect(kind: EventKind) -> bool {
     matches!(kind, EventKind::Effect | EventKind::Idle)
-}
-
-/// Returns true if `text` describes an ordinary deferred effect, rather than a mark, a note or a
-/// disk fault. Traces store no more than this text about an effect.
-pub(crate) fn is_routine_effect(text: &str) -> bool {
-    const VERBS: [&str; 8] =
-        ["", "sends", "sets", "cancels", "writes", "synced", "begins", "reports"];
-    VERBS.contains(&text.split(' ').next().unwrap_or_default())
 }
 
 fn is_fault(kind: EventKind) -> bool {

@@ -4,7 +4,7 @@
 //! know no protocol: they rely on witnesses, causes, views, notes, and how rare an event is.
 
 use super::focus::{find_focus, find_mentions};
-use super::folding::{Fold, RETRANSMITS};
+use super::folding::Fold;
 use super::format::{format_remarks, format_stack_traces, has_own_output, summarize_aftermath};
 use super::index::{EventIndex, Feature, input_kind, notes, pattern, tokens};
 use super::messages::{OperationMessage, content};
@@ -313,8 +313,10 @@ impl<'a, 'b> Selector<'a, 'b> {
     /// Proposes the sends of delayed messages, which may not arrive before the violation.
     fn propose_delays(&mut self) {
         let events = self.index.events.iter().rev();
-        let sends: Vec<EventId> =
-            events.filter(|(_, event)| event.sends_delayed_message).map(|(id, _)| *id).collect();
+        let sends: Vec<EventId> = events
+            .filter(|(_, event)| event.class.sends_delayed_message)
+            .map(|(id, _)| *id)
+            .collect();
         self.propose_split(Rank::Required, Rank::Context, RARE, &sends);
     }
 
@@ -484,7 +486,7 @@ impl<'a, 'b> Selector<'a, 'b> {
 
     fn propose_causes(&mut self) {
         let mut causes = self.index.causes(self.focus);
-        causes.retain(|id| !self.index.get(*id).text.starts_with(RETRANSMITS));
+        causes.retain(|id| !self.index.get(*id).delivers_retransmission());
         self.propose_split(Rank::Essential, Rank::Context, 2, &causes);
         for witness in self.evidence.clone().into_iter().skip(1) {
             self.propose_split(Rank::Useful, Rank::Filler, 1, &self.index.causes(witness));

@@ -4,19 +4,15 @@ use super::{Origin, Repro};
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Document;
-use squall_engine::subject::{Planner, Subject};
-
-/// The key of `plan.config` that identifies the build of real programs.
-const CHECKSUMS_KEY: &str = "checksums";
+use squall_engine::subject::{PlanKey, Planner, ProgramPlan, Subject};
 
 /// Replaces the checksums of a plan's programs with those of the current build.
 pub fn update_checksums(subject: &dyn Subject, plan: &mut Plan, origin: &Origin) {
     if subject.starts_programs()
-        && let Some(checksums) = plan.config.get_mut(CHECKSUMS_KEY)
+        && ProgramPlan(&*plan).has(PlanKey::Checksums)
         && let Some(current) = regenerate_plan(subject, origin)
-        && let Some(current) = current.config.get(CHECKSUMS_KEY)
     {
-        checksums.clone_from(current);
+        ProgramPlan(plan).copy(PlanKey::Checksums, &current);
     }
 }
 
@@ -50,7 +46,7 @@ pub fn regenerate_plan(subject: &dyn Subject, origin: &Origin) -> Option<Plan> {
 pub fn is_stale(repro: &Repro, outcome: &Outcome) -> bool {
     // For real programs, equal digests prove nothing: they omit output and exit statuses.
     let is_recorded = repro.digest.as_ref() == Some(&outcome.digest.to_string())
-        && repro.plan.config.get(CHECKSUMS_KEY).is_none();
+        && !ProgramPlan(&repro.plan).has(PlanKey::Checksums);
     repro.signature.is_some() && matches!(outcome.ending, Ending::Passed) && !is_recorded
 }
 

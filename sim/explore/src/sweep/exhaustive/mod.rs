@@ -19,11 +19,9 @@ pub(super) use deviation::Deviation;
 pub use estimate::{estimate_exhaustive_runs, estimate_search_runs};
 
 use super::{CrashPointResult, Progress, Sweep, SweepEnvironment, SweepError, Task};
-use crate::exec::prefix_cache::PrefixCache;
 use crate::exec::threads::{lock, run_on_threads};
 use crate::exec::watchdog::Watchdog;
-use crate::results::code_coverage::Collector;
-use crate::{CrashCounts, Executor};
+use crate::{CrashCounts, Executor, RunHandles};
 use choices::Choice;
 use results::{Batch, Results};
 use squall_engine::stream::philox_hash;
@@ -161,7 +159,8 @@ impl Search<'_> {
         }
         let variant = &self.sweep.lanes[level.lane];
         let (base, settings) = ((variant, level.seed), (self.options, level.deviations));
-        let tree = self.with_executor(level, 0, |it| Tree::new(base, settings, it))?;
+        let tree = self
+            .with_executor(level, 0, &RunHandles::default(), |it| Tree::new(base, settings, it))?;
         // `None` stands for the base run.
         let mut parts: Vec<Option<Choice>> = match level.deviations {
             0 => vec![None],
@@ -179,11 +178,11 @@ impl Search<'_> {
         lock(&self.results).begin_level(level, &tree);
         let next = AtomicUsize::new(0);
         let work = |thread: usize| {
-            let _scope = PrefixCache::default().enter();
+            let handles = RunHandles::with_new_cache();
             while !self.should_stop() {
                 let index = next.fetch_add(1, Ordering::Relaxed);
                 let Some(part) = parts.get(index) else { break };
-                let batch = self.run_part(level, &tree, part.as_ref(), thread);
+                let batch = self.run_part(level, &tree, part.as_ref(), thread, &handles);
                 if lock(&self.results).add(index, batch, self.sweep, self.host) {
                     self.stop.store(true, Ordering::Relaxed);
                 }
@@ -199,7 +198,14 @@ impl Search<'_> {
     }
 
     /// Runs the part of a level that begins with the deviation `first`.
-    fn run_part(&self, level: Level, tree: &Tree, first: Option<&Choice>, thread: usize) -> Batch {
+    fn run_part(
+        &self,
+        level: Level,
+        tree: &Tree,
+        first: Option<&Choice>,
+        thread: usize,
+        handles: &RunHandles,
+    ) -> Batch {
         let variant = &self.sweep.lanes[level.lane];
         let mut batch = Batch::new(level, variant);
         let mut crash_counts = CrashCounts::default();
@@ -218,7 +224,7 @@ impl Search<'_> {
                 visit(&tree.root);
                 Ok(true)
             }
-            Some(first) => self.with_executor(level, thread, |executor| {
+            Some(first) => self.with_executor(level, thread, handles, |executor| {
                 let (level, should_stop) = (level.deviations, &|| self.should_stop());
                 let mut walker =
                     Walker { executor, level, should_stop, visit: &mut visit, crash_counts };
@@ -235,11 +241,12 @@ impl Search<'_> {
         &self,
         level: Level,
         thread: usize,
+        handles: &RunHandles,
         action: impl FnOnce(&mut Executor<'_>) -> T,
     ) -> T {
         let subject = self.sweep.lanes[level.lane].planner.subject();
         let (clock, mut watchdog) = (|| self.host.clock(), lock(&self.watchdogs[thread]));
-        let _scope = Collector::enter(self.host.code_coverage());
-        action(&mut Executor::new(subject, &clock, &mut *watchdog))
+        let handles = handles.clone().with_coverage(self.host.code_coverage());
+        action(&mut Executor::new(subject, &clock, &mut *watchdog).with_handles(&handles))
     }
 }

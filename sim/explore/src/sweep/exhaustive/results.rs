@@ -9,6 +9,7 @@ use crate::sweep::{
 };
 use crate::{BoundedCoverage, CrashCounts, CrashCoverage, RunVerdict, Tally};
 use squall_engine::plan::Plan;
+use squall_engine::subject::ProgramPlan;
 use std::collections::BTreeMap;
 
 /// The results of the runs of a level that begin with the same deviation.
@@ -112,8 +113,8 @@ impl Results {
             && let Some(crashes) = &mut self.coverage(level.lane).crashes
         {
             crashes.first.add(&list.counts);
-            crashes.skips_startup |= crashes.limit.is_some()
-                && matches!(tree.root.run.plan.config["start"].as_str(), Some("ready" | "shared"));
+            crashes.skips_startup |=
+                crashes.limit.is_some() && ProgramPlan(&tree.root.run.plan).starts_when_ready();
             if crashes.nodes.is_some() {
                 self.points.extend(list.skipped);
             }

@@ -4,7 +4,7 @@
 use super::choices::{Choice, Choices, Course, Dropped, NODES_MAX, Position};
 use super::crashes::{CrashChoices, CrashList, FAULT_NAME};
 use super::{Deviation, ExhaustiveOptions};
-use crate::exec::prefix_cache::confirm_failure;
+use crate::exec::executor::confirm_failure;
 use crate::sweep::{SweepError, Variant};
 use crate::{CrashCounts, Executor, FinishedRun};
 use squall_engine::crash_points::CrashSurvey;
@@ -266,7 +266,8 @@ fn execute(
     if !executor.subject().starts_programs() {
         return execute_once(executor, plan, records, survey);
     }
-    confirm_failure(|| execute_once(executor, plan.clone(), records, survey.clone()))
+    let handles = executor.handles().clone();
+    confirm_failure(&handles, || execute_once(executor, plan.clone(), records, survey.clone()))
 }
 
 fn execute_once(

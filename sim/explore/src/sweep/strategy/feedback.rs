@@ -4,7 +4,7 @@ use super::states::StateCollector;
 use super::{Strategy, Task};
 use crate::exec::watchdog::Watchdog;
 use crate::sweep::{SweepEnvironment, SweepError};
-use crate::{Executor, FinishedRun};
+use crate::{Executor, FinishedRun, RunHandles};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
 use squall_engine::subject::{PlanError, RunOptions, Subject};
@@ -17,6 +17,7 @@ pub(crate) fn run_for_strategy(
     subject: &dyn Subject,
     host: &dyn SweepEnvironment,
     watchdog: &mut Watchdog,
+    handles: &RunHandles,
 ) -> Result<(FinishedRun, Vec<u64>), SweepError> {
     let to_error = |error: PlanError| SweepError::Words(error.to_string());
     // The packets of real programs have no kinds.
@@ -24,7 +25,8 @@ pub(crate) fn run_for_strategy(
         let mut options = RunOptions::default().without_history();
         options.choice_points = true;
         let clock = || host.clock();
-        let result = Executor::new(subject, &clock, watchdog).run_with(plan, options);
+        let result =
+            Executor::new(subject, &clock, watchdog).with_handles(handles).run_with(plan, options);
         let (run, recording) = result.map_err(to_error)?;
         let roster = Roster::new(&run.plan.cluster, &subject.facts().kinds);
         let points = recording.choice_points.unwrap_or_default();
@@ -33,6 +35,6 @@ pub(crate) fn run_for_strategy(
     }
     let mut states = strategy.watches(task).then(StateCollector::default);
     let reader = states.as_mut().map(|states| states as &mut dyn Reader);
-    let run = host.run(subject, plan, reader, watchdog).map_err(to_error)?;
+    let run = host.run_with_handles(subject, plan, reader, watchdog, handles).map_err(to_error)?;
     Ok((run, states.map(StateCollector::into_states).unwrap_or_default()))
 }

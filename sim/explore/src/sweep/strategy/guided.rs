@@ -21,6 +21,7 @@ use squall_engine::scenario::{ProtocolInfo, Roster, ScenarioError};
 use squall_engine::sim::{ChoicePoint, Progress};
 use squall_engine::sorted::{VecMap, VecSet};
 use squall_engine::stream::{Stream, StreamKind};
+use squall_engine::subject::ProgramPlan;
 use std::sync::Mutex;
 
 /// The runs per variant in the first generation. Each later one doubles the total.
@@ -78,9 +79,9 @@ impl Knowledge {
         let subject = variant.planner.subject();
         let (plan, mut facts) = (variant.planner.plan(0)?, subject.facts());
         let has_programs = subject.capabilities().external_processes;
-        if has_programs && let Some(programs) = plan.config["programs"].as_object() {
+        if has_programs {
             // Keep only the roles that the scenario defines, since programs can have no others.
-            facts.roles.retain(|role| programs.values().any(|it| !it["roles"][role].is_null()));
+            facts.roles.retain(|role| ProgramPlan(&plan).may_have_role(role));
         }
         Ok(Knowledge {
             facts,

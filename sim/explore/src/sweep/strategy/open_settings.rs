@@ -9,7 +9,7 @@ use squall_engine::scenario::fault::{Degrade, Disk, Fault, Target};
 use squall_engine::scenario::tables::{Arrivals, Latency, Reordering};
 use squall_engine::scenario::{ProtocolInfo, Roster};
 use squall_engine::stream::Stream;
-use squall_engine::subject::Planner;
+use squall_engine::subject::{Planner, ProgramPlan};
 use squall_engine::units::{Ratio, Span, SpanRange};
 
 /// Each open setting is varied with probability `1 / ODDS`.
@@ -85,7 +85,7 @@ impl Variation<'_> {
     fn vary_workload(&mut self, facts: &ProtocolInfo) {
         let (original, recorded) = (self.plan.workload.clone(), self.plan.varied.len());
         // With `config.workload`, the client program may have fixed keys, such as bank accounts.
-        let has_own_workload = self.plan.config.get("workload").is_some_and(|it| !it.is_null());
+        let has_own_workload = ProgramPlan(&*self.plan).has_workload();
         // Reduce the number of keys only in a closed-loop workload. With an arrival rate, an outage
         // leaves many operations with unknown results, which can exhaust the checker if they share
         // a key. Never add keys, since that makes conflicts rarer.

@@ -11,6 +11,7 @@ use squall_engine::scenario::fault::{Fault, KindSpec, SyscallClass};
 use squall_engine::scenario::protocol_info::LEADER_ROLES;
 use squall_engine::scenario::{Roster, Waiver};
 use squall_engine::stream::Stream;
+use squall_engine::subject::ProgramPlan;
 use squall_engine::units::{Span, SpanRange};
 
 const SERIES_MAX: usize = 16;
@@ -76,7 +77,7 @@ fn leader_role(plan: &Plan, roster: &Roster, node: &str) -> Option<&'static str>
     let own_kind = roster.kind_of(roster.find(node)?)?;
     LEADER_ROLES.iter().copied().find(|role| {
         roster.kinds().enumerate().all(|(index, kind)| {
-            let has_role = !plan.config["programs"][kind]["roles"][role].is_null();
+            let has_role = ProgramPlan(plan).has_role(kind, role);
             has_role == (index == own_kind) && kind != *role
         })
     })

@@ -132,8 +132,8 @@ impl AssignedCommand {
     /// Returns the command's category in the request table, or `None` for a setup command.
     pub(crate) fn source(&self) -> Option<Source> {
         match self.purpose {
+            _ if self.is_ordinary_test() => Some(Source::Test),
             CommandPurpose::Setup => None,
-            CommandPurpose::Driver if self.is_ordinary_test() => Some(Source::Test),
             CommandPurpose::Driver => Some(Source::Driver),
             CommandPurpose::FinalCheck => Some(Source::FinalCheck),
         }
@@ -280,7 +280,7 @@ impl ClusterProgress {
     }
 
     /// Returns whether a node is ready, or `None` if its program has no readiness condition.
-    pub(super) fn readiness(&self, node: NodeId) -> Option<bool> {
+    pub(crate) fn readiness(&self, node: NodeId) -> Option<bool> {
         let member = &self.members[node.index()];
         member.has_ready_condition.then_some(member.status == Status::Ready)
     }
@@ -550,7 +550,7 @@ impl ClusterProgress {
 
 fn assign_commands(config: &Config, roster: &Roster) -> Vec<AssignedCommand> {
     let mut assignments = Vec::new();
-    for (index, Setup { on, command, within }) in config.setup.iter().enumerate() {
+    for (index, Setup { on, command, within, .. }) in config.setup.iter().enumerate() {
         for node in select_nodes(on, roster).into_iter().take(1) {
             let title = format!("setup command {}", index + 1);
             let new = AssignedCommand::new(CommandPurpose::Setup, "setup", title, node, command);
@@ -567,7 +567,7 @@ fn assign_commands(config: &Config, roster: &Roster) -> Vec<AssignedCommand> {
             assignments.push(AssignedCommand { every, within, ..new });
         }
     }
-    for FinalCheck { name, on, command, within, history } in &config.final_checks {
+    for FinalCheck { name, on, command, within, history, .. } in &config.final_checks {
         for node in select_nodes(on, roster).into_iter().take(1) {
             let title = format!("the final check `{name}`");
             let new = AssignedCommand::new(CommandPurpose::FinalCheck, name, title, node, command);

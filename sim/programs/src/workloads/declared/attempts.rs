@@ -5,7 +5,6 @@
 
 use super::DeclaredWorkload;
 use super::call::{Arg, Args, Call, CallResult, call_of};
-use super::generator::FIRST_FINAL_ID;
 use crate::client::Outcome;
 use crate::preview;
 use crate::workloads::model::{Answer, WorkloadModel};
@@ -37,7 +36,7 @@ pub(super) struct Journal {
 }
 
 pub(super) struct Record {
-    process: Process,
+    pub(super) process: Process,
     pub(super) call: Call,
     /// The values of the arguments that come from the results of earlier calls.
     pub(super) inputs: Args,
@@ -52,6 +51,12 @@ pub(super) struct Record {
     pub(super) result: Option<Box<CallResult>>,
     /// The result of a later attempt, if it differs from `result`.
     pub(super) other_result: Option<Value>,
+    /// The event at which `result` arrived.
+    pub(super) event: EventId,
+    /// The start of the latest response that was no success.
+    pub(super) error: Option<String>,
+    /// The status of the latest response, if it was a 4xx.
+    pub(super) rejection: Option<u16>,
 }
 
 fn now() -> Time {
@@ -59,6 +64,10 @@ fn now() -> Time {
 }
 
 impl Journal {
+    pub(super) fn record_of(&mut self, request: &Request<WorkloadModel>) -> &mut Record {
+        &mut self.records[self.by_request[&(request.process, request.number)]]
+    }
+
     /// Returns the record indices of the successful calls of the operation `name`, oldest first.
     pub(super) fn successes(&self, name: &str) -> &[usize] {
         self.successes.get(name).map_or(&[], Vec::as_slice)
@@ -66,7 +75,7 @@ impl Journal {
 }
 
 impl Record {
-    fn args(&self) -> Args {
+    pub(super) fn args(&self) -> Args {
         let mut args = self.call.model_args();
         for (name, arg) in &self.call.args {
             let value = match arg {
@@ -135,7 +144,7 @@ impl DeclaredWorkload {
     ) -> Record {
         let call = call_of(request).clone();
         let (mut inputs, mut sources) = (Args::new(), Vec::new());
-        let mut has_failed = journal.is_closed && call.id < FIRST_FINAL_ID;
+        let mut has_failed = journal.is_closed && !call.is_final();
         for (name, arg) in &call.args {
             let Arg::Result { of, id } = arg else { continue };
             let (_, pointer) =
@@ -169,6 +178,9 @@ impl DeclaredWorkload {
             has_failed,
             result: None,
             other_result: None,
+            event: EventId::BEGINNING,
+            error: None,
+            rejection: None,
         }
     }
 
@@ -186,6 +198,7 @@ impl DeclaredWorkload {
         match (outcome, &record.result) {
             (Outcome::Done(Answer::Declared(result)), None) => {
                 (record.result, record.end) = (Some(result), Some(now()));
+                record.event = squall::current().map_or(EventId::BEGINNING, |it| it.event);
                 journal.successes.entry(record.call.name.clone()).or_default().push(index);
                 if record.call.twice && can_retry {
                     return Outcome::RetryElsewhere;
@@ -212,6 +225,21 @@ impl DeclaredWorkload {
             result.value = Value::Null;
         }
         Outcome::Done(Answer::Declared(result))
+    }
+
+    pub(crate) fn record_error(&self, request: &Request<WorkloadModel>, response: &[u8]) {
+        self.journal.borrow_mut().record_of(request).error = Some(preview::describe(response));
+    }
+
+    /// Returns true if a call of the operation was sent, and got neither a result nor a 4xx.
+    pub(crate) fn has_server_failure(&self, name: &str) -> bool {
+        let journal = self.journal.borrow();
+        let mut sent = journal.records.iter().filter(|it| it.call.name == name && it.attempts > 0);
+        sent.any(|it| it.result.is_none() && it.rejection.is_none())
+    }
+
+    pub(crate) fn has_success(&self, name: &str) -> bool {
+        !self.journal.borrow().successes(name).is_empty()
     }
 
     /// Returns true if any call of the request's operation has returned data.

@@ -65,6 +65,11 @@ pub(crate) fn call_of(request: &Request<WorkloadModel>) -> &Call {
 }
 
 impl Call {
+    /// Returns true for a final read or a test of recovery.
+    pub(crate) fn is_final(&self) -> bool {
+        self.id >= super::generator::FIRST_FINAL_ID
+    }
+
     pub(crate) fn model_args(&self) -> Args {
         self.model.as_ref().map(model_args).unwrap_or_default()
     }
@@ -103,9 +108,7 @@ impl Call {
 impl CallResult {
     /// Returns true if a read with this result has found nothing.
     pub(super) fn is_empty(&self) -> bool {
-        self.value.is_null()
-            || self.value == false
-            || self.value.as_array().is_some_and(Vec::is_empty)
+        self.value.is_null() || self.value.as_array().is_some_and(Vec::is_empty)
     }
 }
 

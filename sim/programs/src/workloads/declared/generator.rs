@@ -82,14 +82,21 @@ impl DeclaredWorkload {
         Call { model: Some(operation), ..call }
     }
 
-    /// Returns the call that performs `operation` as a final read. If `operation` is already a
-    /// call, returns a similar call to use as a recovery probe.
-    pub(crate) fn generate_final(&self, operation: Operation, client: u32, index: usize) -> Call {
+    /// Returns the draft of the call at the history index `index`, after the workload has ended.
+    pub(super) fn final_draft(&self, client: u32, index: usize) -> (Draft, Stream) {
         let number = FIRST_FINAL_ID / 1000 + index as u64;
         let value =
             OperationSource { word: &mut || 0, client, index: number, keys: 1 }.unique_value();
         let mut random = Stream::new(self.seed, StreamKind::Workload, value);
         let draft = Draft { kind: 0, seed: random.next_u32(), value, client, index: number };
+        (draft, random)
+    }
+
+    /// Returns the call that performs `operation` as a final read. If `operation` is already a
+    /// call, returns a similar call to use as a recovery probe.
+    pub(crate) fn generate_final(&self, operation: Operation, client: u32, index: usize) -> Call {
+        let (draft, mut random) = self.final_draft(client, index);
+        let value = draft.value;
         let model = match operation.call() {
             None => operation,
             Some(call) if call.reads_back.is_some() => return Call { id: value, ..call.clone() },

@@ -4,29 +4,12 @@ use super::DeclaredWorkload;
 use super::call::{Args, Call, call_of, model_name, plain_text};
 use crate::client::Outcome;
 use crate::client::http::Response;
-use crate::config::{Argument, Declaration};
+use crate::config::{Argument, Declaration, expand};
+use crate::http1::{Decoder, Part};
+use crate::redirect::{MAX_HOPS, Redirect};
 use crate::workloads::model::{Answer, Operation, WorkloadModel};
 use serde_json::{Value, json};
 use squall::prelude::Request;
-
-pub(super) fn is_name(text: &str) -> bool {
-    text.starts_with(|it: char| it.is_ascii_alphabetic())
-        && text.chars().all(|it| it.is_ascii_alphanumeric() || "_-".contains(it))
-}
-
-/// Replaces each `{NAME}` with its value, and `{brace}` with `{`. Other braces are left alone.
-pub(super) fn expand(template: &str, value_of: &mut dyn FnMut(&str) -> String) -> String {
-    let mut parts = template.split('{');
-    let mut text = parts.next().unwrap_or_default().to_string();
-    for part in parts {
-        match part.split_once('}') {
-            Some(("brace", rest)) => text.extend(["{", rest]),
-            Some((name, rest)) if is_name(name) => text += &(value_of(name) + rest),
-            _ => text.extend(["{", part]),
-        }
-    }
-    text
-}
 
 fn percent_encode(value: &Value) -> String {
     let mut text = String::new();
@@ -46,45 +29,66 @@ fn escape_json(value: &Value) -> String {
     if value.is_string() { text[1..text.len() - 1].to_string() } else { text }
 }
 
-impl Declaration {
-    /// Returns all placeholders, as pairs of (scenario key, placeholder name).
-    pub(super) fn placeholders(&self) -> Vec<(&'static str, String)> {
-        let mut names = Vec::new();
-        let headers = self.headers.values().map(|value| ("headers", Some(value)));
-        let words = self.command.iter().map(|word| ("command", Some(word)));
-        for (key, text) in
-            headers.chain(words).chain([("http", self.http.as_ref()), ("body", self.body.as_ref())])
-        {
-            expand(text.map_or("", String::as_str), &mut |name| {
-                names.push((key, name.to_string()));
-                String::new()
-            });
-        }
-        names
-    }
-
-    /// Returns true if this operation's requests include `argument`. Always true for an operation
-    /// without `http` or `command`, because a client program receives all arguments.
-    pub(super) fn sends(&self, argument: &str) -> bool {
-        !self.has_request() || self.placeholders().iter().any(|(_, name)| name == argument)
-    }
-
-    pub(super) fn has_request(&self) -> bool {
-        self.http.is_some() || !self.command.is_empty()
-    }
-
-    fn header(&self, name: &str) -> Option<&str> {
-        Some(self.headers.iter().find(|(other, _)| other.eq_ignore_ascii_case(name))?.1)
-    }
+/// How far a declared request has been redirected.
+#[derive(Default)]
+pub(crate) struct Hop {
+    count: u32,
+    /// The target that replaces the declared one.
+    target: Option<String>,
+    /// Whether a `303` has turned the request into a `GET`. The original may have taken effect.
+    pub(crate) is_see_other: bool,
 }
 
 impl DeclaredWorkload {
-    pub(super) fn encode_http(&self, request: &Request<WorkloadModel>, args: &Args) -> Vec<u8> {
+    /// If `received` redirects within the server, returns the next hop and its request. A `301` or
+    /// `302` is followed only for a `GET`, because it does not say whether a write took effect.
+    pub(crate) fn follow_redirect(
+        &self,
+        request: &Request<WorkloadModel>,
+        received: &[u8],
+        hop: &Hop,
+        is_own_server: &dyn Fn(&str, u16) -> bool,
+    ) -> Option<(Hop, Vec<u8>)> {
+        let Declaration { http, succeeds, fails, absent, .. } =
+            &self.declarations[&call_of(request).name];
+        let Ok(Some(Part::Head(head))) = Decoder::for_responses().next(&mut &*received) else {
+            return None;
+        };
+        let is_listed = [succeeds, fails, absent].iter().any(|it| it.contains(&head.status));
+        if head.location.is_none() || is_listed || hop.count == MAX_HOPS || self.has_old_rules.get()
+        {
+            return None;
+        }
+        let args = self.journal.borrow_mut().record_of(request).args();
+        let line = expand(http.as_ref()?, &mut |name| percent_encode(&args[name]));
+        let (method, target) = line.split_once(' ')?;
+        let redirect = Redirect::of(&head, hop.target.as_deref().unwrap_or(target))?;
+        let is_see_other = hop.is_see_other || head.status == 303 && method != "GET";
+        if !(redirect.keeps_method || is_see_other || method == "GET")
+            || redirect.server.is_some_and(|(host, port)| !is_own_server(&host, port))
+        {
+            return None;
+        }
+        let next = Hop { count: hop.count + 1, target: Some(redirect.target), is_see_other };
+        let bytes = self.encode_http(request, &args, &next);
+        Some((next, bytes))
+    }
+
+    pub(super) fn encode_http(
+        &self,
+        request: &Request<WorkloadModel>,
+        args: &Args,
+        hop: &Hop,
+    ) -> Vec<u8> {
         let declaration = &self.declarations[&call_of(request).name];
         let fill = |template: Option<&String>, escape: fn(&Value) -> String| {
             expand(template.map_or("", String::as_str), &mut |name| escape(&args[name]))
         };
-        let mut text = fill(declaration.http.as_ref(), percent_encode) + " HTTP/1.1\r\n";
+        let line = fill(declaration.http.as_ref(), percent_encode);
+        let (method, target) = line.split_once(' ').unwrap_or_default();
+        let (method, template) =
+            if hop.is_see_other { ("GET", None) } else { (method, declaration.body.as_ref()) };
+        let mut text = format!("{method} {} HTTP/1.1\r\n", hop.target.as_deref().unwrap_or(target));
         if declaration.header("host").is_none() {
             text += "Host: localhost\r\n";
         }
@@ -98,11 +102,11 @@ impl DeclaredWorkload {
             Some(name) if !name.contains("json") => plain_text,
             _ => escape_json,
         };
-        let body = fill(declaration.body.as_ref(), escape);
-        if declaration.body.is_some() && content_type.is_none() {
+        let body = fill(template, escape);
+        if template.is_some() && content_type.is_none() {
             text += "Content-Type: application/json\r\n";
         }
-        if declaration.body.is_some() || !text.starts_with("GET ") {
+        if template.is_some() || !text.starts_with("GET ") {
             text += &format!("Content-Length: {}\r\n", body.len());
         }
         format!("{text}\r\n{body}").into_bytes()
@@ -123,21 +127,31 @@ impl DeclaredWorkload {
     ) -> Outcome<Answer> {
         let call = call_of(request);
         let declaration = &self.declarations[&call.name];
+        self.journal.borrow_mut().record_of(request).rejection =
+            (400..500).contains(&response.status).then_some(response.status);
         if declaration.fails.contains(&response.status) {
             return Outcome::Refused;
         }
         let is_absent = declaration.absent.contains(&response.status);
-        if !is_absent && !(200..300).contains(&response.status) {
+        if !is_absent
+            && !declaration.succeeds.contains(&response.status)
+            && !(200..300).contains(&response.status)
+        {
             return Outcome::Unknown;
         }
         let needs_data =
             declaration.result.is_some() || call.model.as_ref().is_some_and(returns_data);
-        let value = match serde_json::from_slice(&response.body) {
+        let body = serde_json::from_slice::<Value>(&response.body);
+        let text = || Value::from(String::from_utf8_lossy(&response.body).trim());
+        let value = match &body {
             _ if is_absent => Some(Value::Null),
-            Ok(body) => select(&body, declaration.result.as_deref().unwrap_or_default()),
+            Ok(body) => select(body, declaration.result.as_deref().unwrap_or_default()),
             Err(_) if needs_data || self.needs_field_of(&call.name) => None,
-            Err(_) => Some(String::from_utf8_lossy(&response.body).trim().into()),
+            Err(_) => Some(text()),
         };
+        if !is_absent {
+            self.match_pointers(&call.name, &body.unwrap_or_else(|_| text()), value.as_ref());
+        }
         value.map_or(Outcome::Unknown, |it| decode_value(call, it, declaration.result.is_some()))
     }
 }

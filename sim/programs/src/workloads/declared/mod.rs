@@ -7,7 +7,10 @@ mod attempts;
 mod call;
 mod generator;
 mod http;
+mod ids;
+mod pointers;
 mod properties;
+mod recovery;
 mod settings;
 mod source;
 mod transport;
@@ -15,6 +18,7 @@ mod variation;
 
 pub(crate) use attempts::Attempt;
 pub(crate) use call::{Args, Call, CallResult, call_of};
+pub(crate) use http::Hop;
 pub(crate) use settings::{apply_defaults, validate, validate_plan, with_default_clients};
 pub(crate) use source::with_source_operations;
 pub(crate) use variation::Variation;
@@ -24,7 +28,7 @@ use crate::config::{Client, Config, Declarations};
 use attempts::Journal;
 use squall::engine::plan::Plan;
 use squall::prelude::Time;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 /// The declared operations of one run.
 pub(crate) struct DeclaredWorkload {
@@ -39,6 +43,11 @@ pub(crate) struct DeclaredWorkload {
     /// The indices of the operations that the scenario has not switched off.
     enabled: Vec<usize>,
     journal: RefCell<Journal>,
+    schedule: RefCell<recovery::Schedule>,
+    pointers: RefCell<pointers::Matches>,
+    /// Set for a plan from before release 0.1.5, in which a read that returns `false` has found
+    /// nothing, and no redirect is followed.
+    pub(crate) has_old_rules: Cell<bool>,
 }
 
 impl DeclaredWorkload {
@@ -61,6 +70,9 @@ impl DeclaredWorkload {
             keys,
             calm_start: Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm),
             journal: RefCell::default(),
+            schedule: RefCell::default(),
+            pointers: RefCell::default(),
+            has_old_rules: Cell::default(),
         })
     }
 }

@@ -34,7 +34,7 @@ impl DeclaredWorkload {
         records.filter_map(|record| Some(self.read_back(record)?.into())).collect()
     }
 
-    fn is_reader(&self, name: &str) -> bool {
+    pub(super) fn is_reader(&self, name: &str) -> bool {
         self.declarations.values().any(|it| it.read_back.as_deref() == Some(name))
     }
 
@@ -95,7 +95,7 @@ impl DeclaredWorkload {
         {
             let other = preview::shorten(&other.to_string());
             ("applied-twice", format!("returned {result}, and {other} when it was repeated"), None)
-        } else if result.is_empty() {
+        } else if result.is_empty() || self.has_old_rules.get() && result.value == false {
             let index = find(call.reads_back?)?;
             let write = &entries[index];
             let (client, operation, result) = (write.process, &write.operation, write.answer()?);

@@ -3,9 +3,9 @@
 use super::attempts::MAX_ATTEMPTS;
 use super::call::{Arg, Call, model_args, model_name};
 use super::generator::model_operations;
-use super::http::is_name;
 use super::variation::MIN_CLIENTS;
 use crate::client;
+use crate::config::is_name;
 use crate::config::{Argument, Client, Config, Declaration};
 use crate::validate::{InvalidSetting, invalid};
 use crate::workloads::model::{Operation, WorkloadModel};
@@ -23,7 +23,7 @@ pub(crate) fn with_default_clients(document: &Document) -> Result<Document, Scen
     if !document.has_key(&["config", "operations"]) {
         return Ok(document);
     }
-    if document.config::<Config>()?.operations.is_empty() {
+    if Config::of_document(&document)?.operations.is_empty() {
         let message = "`config.operations` is empty; declare an operation".to_string();
         return Err(document.error_at(&["config", "operations"], message));
     }
@@ -154,7 +154,8 @@ impl Validator<'_> {
     }
 
     fn validate(&self) -> Result<(), InvalidSetting> {
-        let Declaration { http, headers, body, result, fails, absent, .. } = self.declaration;
+        let Declaration { http, headers, body, result, succeeds, fails, absent, .. } =
+            self.declaration;
         let mut names = self.args.iter().map(String::as_str).chain([self.name]);
         if let Some(name) = names.find(|name| !is_name(name)) {
             return self.error(
@@ -178,6 +179,7 @@ impl Validator<'_> {
             ("headers", !headers.is_empty()),
             ("body", body.is_some()),
             ("result", result.is_some()),
+            ("succeeds", !succeeds.is_empty()),
             ("fails", !fails.is_empty()),
             ("absent", !absent.is_empty()),
         ];
@@ -339,7 +341,7 @@ impl Validator<'_> {
     }
 
     fn validate_response(&self) -> Result<(), InvalidSetting> {
-        let Declaration { result, fails, absent, .. } = self.declaration;
+        let Declaration { result, succeeds, fails, absent, .. } = self.declaration;
         if result.as_ref().is_some_and(|it| !it.is_empty() && !it.starts_with('/')) {
             return self.error(&["result"], "`result` must be a JSON pointer, such as `/total`");
         }
@@ -350,13 +352,16 @@ impl Validator<'_> {
                            second effect";
             return self.error(&["idempotent"], message);
         }
-        for (key, statuses) in [("fails", fails), ("absent", absent)] {
+        for (key, statuses) in [("succeeds", succeeds), ("fails", fails), ("absent", absent)] {
             if let Some(status) = statuses.iter().find(|status| !(200..600).contains(*status)) {
                 return self.error(&[key], format!("{status} is not a status from 200 to 599"));
             }
         }
         if let Some(status) = absent.iter().find(|status| fails.contains(status)) {
             return self.error(&["absent"], format!("{status} is in both `absent` and `fails`"));
+        }
+        if let Some(status) = succeeds.iter().find(|it| fails.contains(it) || absent.contains(it)) {
+            return self.error(&["succeeds"], format!("{status} is also in `fails` or `absent`"));
         }
         if !absent.is_empty() && self.model.as_ref().is_some_and(Operation::writes) {
             return self.error(&["absent"], "`absent` applies only to reads; use `fails`");

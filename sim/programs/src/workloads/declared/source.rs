@@ -17,7 +17,7 @@ pub(crate) fn with_source_operations<T>(
     document: &Document,
     load: impl Fn(&Document) -> Result<T, ScenarioError>,
 ) -> Result<T, ScenarioError> {
-    let Some(file) = document.config::<Config>()?.operations_from else { return load(document) };
+    let Some(file) = Config::of_document(document)?.operations_from else { return load(document) };
     let path = Path::new(document.name()).with_file_name(&file);
     let text = std::fs::read_to_string(project::host_path(&path))
         .map_err(|error| document.error_at(&KEY, format!("cannot read {file}: {error}")))?;

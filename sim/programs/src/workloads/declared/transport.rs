@@ -3,10 +3,10 @@
 
 use super::DeclaredWorkload;
 use super::call::{Args, Call, call_of, model_name, plain_text};
-use super::http::{decode_value, expand};
+use super::http::{Hop, decode_value};
 use crate::client::http::{self, ParseError};
 use crate::client::{BuiltInClient, Outcome, redis};
-use crate::config::Client;
+use crate::config::{Client, expand};
 use crate::server;
 use crate::workloads::model::{Answer, Operation, WorkloadModel};
 use serde_json::Value;
@@ -29,7 +29,7 @@ impl DeclaredWorkload {
             return client.encode(operation).expect("`model` has been validated");
         }
         if self.client != Client::Redis {
-            return self.encode_http(request, args);
+            return self.encode_http(request, args, &Hop::default());
         }
         let words = self.declarations[&call.name].command.iter();
         let words = words.map(|word| expand(word, &mut |name| plain_text(&args[name])));
@@ -54,7 +54,7 @@ impl DeclaredWorkload {
             }
             (reply.unwrap_or_default(), rest.is_empty())
         } else {
-            let response = http::parse(received, is_closed)?;
+            let response = http::parse(received, is_closed)?.decompress()?;
             let is_reusable = response.is_persistent && response.length >= received.len();
             if built_in.is_none() {
                 return Ok((self.decode_http(request, &response), is_reusable));

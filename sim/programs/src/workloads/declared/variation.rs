@@ -1,7 +1,7 @@
 //! Varies the workload of declared operations between runs, and simplifies their arguments.
 
 use super::call::{Arg, Call};
-use crate::config::{Argument, Declaration, Declarations};
+use crate::config::{Argument, Declaration, Declarations, declared_operations};
 use crate::workloads::model::Operation;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -23,13 +23,9 @@ const OMISSION_ODDS: u64 = 3;
 
 pub(crate) struct Variation;
 
-fn declarations(config: &Value) -> Declarations {
-    Declarations::deserialize(&config["operations"]).unwrap_or_default()
-}
-
 impl DeclaredOperations for Variation {
     fn names(&self, config: &Value) -> Vec<String> {
-        declarations(config).into_keys().collect()
+        declared_operations(config).into_keys().collect()
     }
 
     fn vary(
@@ -39,7 +35,7 @@ impl DeclaredOperations for Variation {
         seed: u64,
         scenario: &mut Scenario,
     ) -> Vec<(String, String)> {
-        let (declarations, mut varied) = (declarations(config), Vec::new());
+        let (declarations, mut varied) = (declared_operations(config), Vec::new());
         if declarations.is_empty() {
             return varied;
         }
@@ -92,7 +88,7 @@ impl DeclaredOperations for Variation {
             return Vec::new();
         };
         let mut variants = vec![Call { twice: false, ..(*call).clone() }];
-        let declaration = declarations(config).remove(&call.name).unwrap_or_default();
+        let declaration = declared_operations(config).remove(&call.name).unwrap_or_default();
         for ((name, arg), argument) in call.args.iter().zip(declaration.args.values()) {
             for simpler in simplify_argument(arg, argument) {
                 let mut variant = (*call).clone();

@@ -197,7 +197,7 @@ impl<'a> Browser<'a> {
     fn poll_sweep(&mut self) -> bool {
         if self.sweep.is_running && self.refresh.is_none() {
             let dir = self.sweep.dir.clone();
-            self.refresh = Some(Task::spawn(move || {
+            self.refresh = Some(Task::spawn(move |_| {
                 std::thread::sleep(REFRESH_INTERVAL);
                 SweepListing::read(&dir)
             }));
@@ -246,8 +246,8 @@ impl<'a> Browser<'a> {
             if self.switch_preview(wanted) {
                 return true;
             }
-            self.preview = Preview::Loading(self.worker.submit(move |backend| {
-                let loaded = backend.load(&path)?;
+            self.preview = Preview::Loading(self.worker.submit(move |backend, job, _| {
+                let loaded = backend.load(&path, job)?;
                 let rows = crate::View::new(&loaded.recording, "").rows.to_vec();
                 Ok((loaded, rows))
             }));

@@ -239,7 +239,10 @@ impl Denial {
     /// Returns true if this entry covers the warning `code`.
     #[must_use]
     pub fn includes(self, code: &str) -> bool {
-        self == Denial::Warnings || self.name() == code
+        let former = Waiver::FailsWithoutFaults;
+        self == Denial::Warnings
+            || self.name() == code
+            || self == Denial::Code(former) && former.includes(code)
     }
 
     fn name(self) -> &'static str {

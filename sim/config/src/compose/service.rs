@@ -1,0 +1,341 @@
+//! Reads one service of a project's tree.
+
+use super::ComposeError;
+use super::health::{self, HealthCheck};
+use super::loader::Project;
+use super::network::{self, Network, Target};
+use super::source::{Location, Remarks};
+use super::volumes::{self, Mount};
+use super::words;
+use super::yaml::{Fields, Node, Value};
+use squall_engine::scenario::error::closest_match;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Keys that concern only Docker's management of a container.
+const MANAGEMENT_KEYS: [&str; 6] =
+    ["annotations", "attach", "develop", "labels", "logging", "pull_policy"];
+const TRANSLATED_KEYS: &str = "build command configs container_name depends_on deploy entrypoint \
+    env_file environment expose extends extra_hosts healthcheck hostname image links networks \
+    ports profiles read_only restart scale secrets stop_grace_period stop_signal tmpfs user \
+    volumes working_dir x-squall";
+
+/// The keys of a service that squall can translate.
+#[derive(Debug)]
+pub(super) struct Service {
+    pub(super) name: String,
+    pub(super) at: Location,
+    pub(super) image: Option<String>,
+    /// The build context, if the image is built from source.
+    pub(super) build: Option<String>,
+    pub(super) entrypoint: Option<Vec<String>>,
+    pub(super) command: Option<Vec<String>>,
+    pub(super) working_dir: Option<(Location, String)>,
+    pub(super) environment: BTreeMap<String, String>,
+    pub(super) mounts: Vec<Mount>,
+    pub(super) is_read_only: bool,
+    /// TCP ports inside the container.
+    pub(super) ports: Vec<u16>,
+    /// The subset of `ports` that is published to the host.
+    pub(super) published: Vec<u16>,
+    pub(super) health: HealthCheck,
+    pub(super) dependencies: Vec<Dependency>,
+    pub(super) network: Network,
+    /// The service whose network namespace this one joins.
+    pub(super) sidecar_of: Option<String>,
+    pub(super) open_files: Option<u32>,
+    pub(super) replicas: u32,
+    pub(super) restart: Option<&'static str>,
+    pub(super) user: Option<String>,
+    pub(super) stop_signal: Option<String>,
+    pub(super) stop_timeout: Option<Duration>,
+    /// The keys of the service's `x-squall`.
+    pub(super) overrides: Option<Node>,
+}
+
+/// An entry of `depends_on`.
+#[derive(Debug)]
+pub(super) struct Dependency {
+    pub(super) name: String,
+    pub(super) at: Location,
+    pub(super) is_required: bool,
+    pub(super) condition: Condition,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Condition {
+    Started,
+    Healthy,
+    Completed,
+}
+
+/// Reads a service. Returns `None` if Compose would not start it.
+pub(super) fn read(
+    name: &str,
+    node: Node,
+    root: &Node,
+    project: &mut Project<'_>,
+) -> Result<Option<Service>, ComposeError> {
+    let at = node.at.clone();
+    let mut fields = node.into_fields(name)?;
+    reject_misspelled_keys(&fields)?;
+    let mut deploy = fields.take_fields("deploy")?;
+    let replicas = read_replicas(&mut fields, &mut deploy)?;
+    if replicas == 0 || !is_in_active_profile(&mut fields, &at, project)? {
+        return Ok(None);
+    }
+    let environment = read_environment(&mut fields, project)?;
+    let mounts = volumes::read(&mut fields, root, project)?;
+    let remarks = &mut project.remarks;
+    let network = network::read(&mut fields, remarks)?;
+    let working_dir = fields.take("working_dir").filter(|it| it.text().ok() != Some(""));
+    let stop_timeout = fields.take("stop_grace_period");
+    let published = read_ports(fields.take_list("ports")?)?;
+    let mut dependencies = read_dependencies(&mut fields, &network, remarks)?;
+    let service = Service {
+        name: name.to_string(),
+        image: fields.take_text("image")?,
+        build: read_build_context(&mut fields)?,
+        entrypoint: read_entrypoint(&mut fields, remarks)?,
+        command: fields.take("command").map(|node| words::read(node, remarks)).transpose()?,
+        working_dir: match working_dir {
+            Some(node) => Some((node.at.clone(), node.text()?.to_string())),
+            None => None,
+        },
+        environment,
+        mounts,
+        is_read_only: fields.take("read_only").map_or(Ok(false), |node| node.boolean())?,
+        ports: [published.clone(), read_ports(fields.take_list("expose")?)?].concat(),
+        published,
+        health: health::read(fields.take_fields("healthcheck")?, remarks)?,
+        sidecar_of: read_network_mode(&mut fields, &mut dependencies),
+        open_files: read_open_files(&mut fields, remarks)?,
+        dependencies,
+        network,
+        replicas,
+        restart: read_restart(&mut fields, &mut deploy, remarks)?,
+        user: fields.take_text("user")?,
+        stop_signal: fields.take_text("stop_signal")?,
+        stop_timeout: stop_timeout.as_ref().map(health::duration).transpose()?,
+        overrides: fields.take("x-squall"),
+        at,
+    };
+    if service.image.is_none() && service.build.is_none() {
+        return Err(service.at.error(format!("`{name}` has neither `image` nor `build`")));
+    }
+    // Drop `init` and `platform` if they ask for what every node has: an init, and the host's CPU.
+    fields.entries.retain(|(key, node)| match (key.as_str(), node.text()) {
+        ("init", Ok("true")) => false,
+        ("platform", Ok("linux/amd64")) => !cfg!(target_arch = "x86_64"),
+        ("platform", Ok("linux/arm64" | "linux/arm64/v8")) => !cfg!(target_arch = "aarch64"),
+        _ => true,
+    });
+    fields.discard(&MANAGEMENT_KEYS);
+    deploy.finish(remarks);
+    fields.finish(remarks);
+    Ok(Some(service))
+}
+
+/// Rejects unknown keys that resemble a known key. Other unknown keys only get a warning, because
+/// they may come from a later version of Compose. Compose itself rejects all unknown keys.
+fn reject_misspelled_keys(fields: &Fields) -> Result<(), ComposeError> {
+    for (key, node) in &fields.entries {
+        if let Some(known) = closest_match(key, TRANSLATED_KEYS.split(' '))
+            && known != key
+            && (known == "x-squall" || !key.starts_with("x-"))
+        {
+            return Err(node.at.error(format!("unknown key `{key}`; did you mean `{known}`?")));
+        }
+    }
+    Ok(())
+}
+
+fn read_replicas(fields: &mut Fields, deploy: &mut Fields) -> Result<u32, ComposeError> {
+    match (fields.take("scale"), deploy.take("replicas")) {
+        (Some(scale), Some(replicas)) if scale.count()? != replicas.count()? => {
+            Err(scale.at.error("`scale` and `deploy.replicas` differ"))
+        }
+        (Some(node), _) | (_, Some(node)) => node.count(),
+        (None, None) => Ok(1),
+    }
+}
+
+fn is_in_active_profile(
+    fields: &mut Fields,
+    at: &Location,
+    project: &mut Project<'_>,
+) -> Result<bool, ComposeError> {
+    let profiles = fields.take_list("profiles")?;
+    for profile in &profiles {
+        let profile = profile.text()?;
+        let active = project.variables.get("COMPOSE_PROFILES", at, &mut project.remarks)?;
+        if active.unwrap_or_default().split(',').any(|name| [profile, "*"].contains(&name.trim())) {
+            return Ok(true);
+        }
+    }
+    Ok(profiles.is_empty())
+}
+
+/// The other keys of `build` only decide what is in the image.
+fn read_build_context(fields: &mut Fields) -> Result<Option<String>, ComposeError> {
+    let Some(node) = fields.take("build") else { return Ok(None) };
+    let context = node.into_fields(&fields.path_of("build"))?.take_text("context")?;
+    Ok(Some(context.unwrap_or_else(|| ".".to_string())))
+}
+
+fn read_entrypoint(
+    fields: &mut Fields,
+    remarks: &mut Remarks,
+) -> Result<Option<Vec<String>>, ComposeError> {
+    let Some(node) = fields.take("entrypoint") else { return Ok(None) };
+    let words = words::read(node, remarks)?;
+    // Docker takes one empty word as a request to clear the image's entrypoint.
+    Ok(Some(if words == [""] { Vec::new() } else { words }))
+}
+
+fn read_environment(
+    fields: &mut Fields,
+    project: &mut Project<'_>,
+) -> Result<BTreeMap<String, String>, ComposeError> {
+    let mut environment = BTreeMap::new();
+    for file in fields.take_list("env_file")? {
+        let at = file.at.clone();
+        let mut long = file.into_fields(&fields.path_of("env_file"))?;
+        let path = long.take_text("path")?.ok_or_else(|| at.error("`env_file` has no `path`"))?;
+        let is_required = long.take("required").map_or(Ok(true), |node| node.boolean())?;
+        long.finish(&mut project.remarks);
+        let path = project.dir.join(path);
+        if path.is_file() {
+            let scope = project.variables.with_fallbacks(&environment);
+            environment.extend(scope.read_env_file(&path, &mut project.remarks)?);
+        } else if is_required {
+            return Err(at.error(format!("there is no file {}", path.display())));
+        }
+    }
+    for (name, node) in fields.take_fields("environment")?.entries {
+        let value = match node.value {
+            Value::Null => project.variables.get(&name, &node.at, &mut project.remarks)?,
+            _ => Some(node.text()?.to_string()),
+        };
+        match value {
+            Some(value) => environment.insert(name, value),
+            None => {
+                project.remarks.note(&node.at, format!("`{name}` is not set, so it is left out"));
+                environment.remove(&name)
+            }
+        };
+    }
+    Ok(environment)
+}
+
+/// Returns the container-side TCP ports. For a range, returns only its first port.
+fn read_ports(entries: Vec<Node>) -> Result<Vec<u16>, ComposeError> {
+    let mut ports = Vec::new();
+    for mut node in entries {
+        let mut protocol = None;
+        if let Value::Map(_) = node.value {
+            let at = node.at.clone();
+            let mut long = node.into_fields("ports")?;
+            protocol = long.take_text("protocol")?;
+            node = long.take("target").ok_or_else(|| at.error("the port has no `target`"))?;
+        }
+        let text = node.text()?;
+        let (mapping, suffix) = text.split_once('/').unwrap_or((text, "tcp"));
+        let first = mapping.rsplit(':').next().and_then(|range| range.split('-').next());
+        let port = first.and_then(|port| port.parse().ok()).filter(|port| *port > 0);
+        let port = port.ok_or_else(|| node.expected("a port such as `8080:80`"))?;
+        if protocol.as_deref().unwrap_or(suffix).eq_ignore_ascii_case("tcp") {
+            ports.push(port);
+        }
+    }
+    Ok(ports)
+}
+
+/// Reads `depends_on`, and adds the services that `links` names.
+fn read_dependencies(
+    fields: &mut Fields,
+    network: &Network,
+    remarks: &mut Remarks,
+) -> Result<Vec<Dependency>, ComposeError> {
+    const CONDITIONS: &str = "service_started, service_healthy or service_completed_successfully";
+    let mut dependencies = Vec::<Dependency>::new();
+    for (name, node) in fields.take_fields("depends_on")?.entries {
+        let at = node.at.clone();
+        let mut options = node.into_fields(&fields.path_of(&format!("depends_on.{name}")))?;
+        let condition = match options.take("condition") {
+            None => Condition::Started,
+            Some(node) => match node.text()? {
+                "service_started" => Condition::Started,
+                "service_healthy" => Condition::Healthy,
+                "service_completed_successfully" => Condition::Completed,
+                _ => return Err(node.expected(CONDITIONS)),
+            },
+        };
+        let is_required = options.take("required").map_or(Ok(true), |node| node.boolean())?;
+        // `restart` applies only when a command of Compose restarts the dependency.
+        options.discard(&["restart"]);
+        options.finish(remarks);
+        dependencies.push(Dependency { name, at, is_required, condition });
+    }
+    for link in &network.links {
+        if let Target::Service(name) = &link.target
+            && dependencies.iter().all(|other| other.name != *name)
+        {
+            let (name, at, condition) = (name.clone(), link.at.clone(), Condition::Started);
+            dependencies.push(Dependency { name, at, is_required: true, condition });
+        }
+    }
+    Ok(dependencies)
+}
+
+/// Reads `network_mode: service:NAME`, which implies a dependency. Other modes stay in `fields`.
+fn read_network_mode(fields: &mut Fields, dependencies: &mut Vec<Dependency>) -> Option<String> {
+    let (_, node) = fields.entries.iter().find(|(key, _)| key == "network_mode")?;
+    let name = node.text().ok()?.strip_prefix("service:")?.to_string();
+    let at = fields.take("network_mode")?.at;
+    if let Some(declared) = dependencies.iter_mut().find(|other| other.name == name) {
+        declared.is_required = true;
+    } else {
+        let (name, condition) = (name.clone(), Condition::Started);
+        dependencies.push(Dependency { name, at, is_required: true, condition });
+    }
+    Some(name)
+}
+
+/// Reads the hard limit of `ulimits.nofile`.
+fn read_open_files(
+    fields: &mut Fields,
+    remarks: &mut Remarks,
+) -> Result<Option<u32>, ComposeError> {
+    /// Linux's default for `fs.nr_open`.
+    const UNLIMITED: u32 = 1 << 20;
+    let mut limits = fields.take_fields("ulimits")?;
+    let node = limits.take("nofile");
+    limits.finish(remarks);
+    let Some(node) = node else { return Ok(None) };
+    let hard = node.get("hard").unwrap_or(&node);
+    Ok(Some(if hard.text().ok() == Some("-1") { UNLIMITED } else { hard.count()? }))
+}
+
+fn read_restart(
+    fields: &mut Fields,
+    deploy: &mut Fields,
+    remarks: &mut Remarks,
+) -> Result<Option<&'static str>, ComposeError> {
+    let mut policy = deploy.take_fields("restart_policy")?;
+    let default = (!policy.entries.is_empty()).then_some("always");
+    let (condition, restart) = (policy.take("condition"), fields.take("restart"));
+    policy.finish(remarks);
+    let Some(node) = condition.or(restart) else { return Ok(default) };
+    match node.text()? {
+        "no" | "none" | "false" | "" => Ok(None),
+        "always" | "unless-stopped" | "any" => Ok(Some("always")),
+        "on-failure" => Ok(Some("on-failure")),
+        text if text.starts_with("on-failure:") => {
+            remarks
+                .skip(&node.at, format!("{} (the number of retries)", fields.path_of("restart")));
+            Ok(Some("on-failure"))
+        }
+        _ => Err(node.expected("no, always, on-failure or unless-stopped")),
+    }
+}

@@ -1,0 +1,54 @@
+//! The placeholders in the request of a declared operation.
+
+use super::Declaration;
+
+pub fn is_name(text: &str) -> bool {
+    text.starts_with(|it: char| it.is_ascii_alphabetic())
+        && text.chars().all(|it| it.is_ascii_alphanumeric() || "_-".contains(it))
+}
+
+/// Replaces each `{NAME}` with its value, and `{brace}` with `{`. Other braces are left alone.
+pub fn expand(template: &str, value_of: &mut dyn FnMut(&str) -> String) -> String {
+    let mut parts = template.split('{');
+    let mut text = parts.next().unwrap_or_default().to_string();
+    for part in parts {
+        match part.split_once('}') {
+            Some(("brace", rest)) => text.extend(["{", rest]),
+            Some((name, rest)) if is_name(name) => text += &(value_of(name) + rest),
+            _ => text.extend(["{", part]),
+        }
+    }
+    text
+}
+
+impl Declaration {
+    /// Returns all placeholders, as pairs of (scenario key, placeholder name).
+    pub fn placeholders(&self) -> Vec<(&'static str, String)> {
+        let mut names = Vec::new();
+        let headers = self.headers.values().map(|value| ("headers", Some(value)));
+        let words = self.command.iter().map(|word| ("command", Some(word)));
+        for (key, text) in
+            headers.chain(words).chain([("http", self.http.as_ref()), ("body", self.body.as_ref())])
+        {
+            expand(text.map_or("", String::as_str), &mut |name| {
+                names.push((key, name.to_string()));
+                String::new()
+            });
+        }
+        names
+    }
+
+    /// Returns true if this operation's requests include `argument`. Always true for an operation
+    /// without `http` or `command`, because a client program receives all arguments.
+    pub fn sends(&self, argument: &str) -> bool {
+        !self.has_request() || self.placeholders().iter().any(|(_, name)| name == argument)
+    }
+
+    pub fn has_request(&self) -> bool {
+        self.http.is_some() || !self.command.is_empty()
+    }
+
+    pub fn header(&self, name: &str) -> Option<&str> {
+        Some(self.headers.iter().find(|(other, _)| other.eq_ignore_ascii_case(name))?.1)
+    }
+}

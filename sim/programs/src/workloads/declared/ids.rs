@@ -1,0 +1,65 @@
+//! Finds two acknowledged writes that got the same id. Reading them back finds something for both,
+//! although one is lost.
+
+use super::DeclaredWorkload;
+use super::attempts::Record;
+use crate::config::Declaration;
+use serde_json::Value;
+use squall::prelude::PropertyFailure;
+use std::collections::BTreeMap;
+
+impl DeclaredWorkload {
+    /// Returns each operation that got several ids, with the first reuse of an id if there is one.
+    pub(crate) fn check_ids(&self) -> Vec<(String, Option<PropertyFailure>)> {
+        let (journal, mut results) = (self.journal.borrow(), Vec::new());
+        // An operation that received an id may have deleted its object, and so freed the id.
+        let is_passed_on = |write: &Record| {
+            let mut users = journal.records.iter().filter(|it| it.sources.contains(&write.call.id));
+            users.any(|it| !self.is_reader(&it.call.name))
+        };
+        for (name, declaration) in &self.declarations {
+            let Some(reader) = &declaration.read_back else { continue };
+            let mut writes: BTreeMap<String, Vec<&Record>> = BTreeMap::new();
+            for write in journal.successes(name).iter().map(|index| &journal.records[*index]) {
+                if let Some(request) = read_back_arguments(write, &self.declarations[reader]) {
+                    writes.entry(request).or_default().push(write);
+                }
+            }
+            let repeated = writes.values().filter(|same| same.len() > 1);
+            let reused = repeated.filter(|same| !same.iter().any(|it| is_passed_on(it)));
+            if let Some(same) = reused.min_by_key(|same| same[1].event) {
+                results.push((name.clone(), Some(describe_reuse(same[0], same[1], reader))));
+            } else if writes.len() > 1 {
+                results.push((name.clone(), None));
+            }
+        }
+        results
+    }
+}
+
+/// Returns the arguments with which `reader` reads a write back, if one comes from its result.
+fn read_back_arguments(write: &Record, reader: &Declaration) -> Option<String> {
+    let (args, mut values, mut has_id) = (write.args(), Vec::new(), false);
+    for (name, argument) in &reader.args {
+        if let Some((_, pointer)) = argument.source().filter(|it| it.0 == write.call.name) {
+            let id = write.result.as_ref()?.value.pointer(pointer).filter(|it| !it.is_null())?;
+            values.push(id.clone());
+            has_id = true;
+        } else {
+            values.extend(args.get(name).cloned());
+        }
+    }
+    has_id.then(|| Value::from(values).to_string())
+}
+
+fn describe_reuse(first: &Record, second: &Record, reader: &str) -> PropertyFailure {
+    let [one, other] = [first, second].map(|it| {
+        let result = it.result.as_ref().map(ToString::to_string).unwrap_or_default();
+        format!("{}'s {} returned {result}", it.process, it.call)
+    });
+    let sentence = format!(
+        "{one}, and later {other}, so `{reader}` can read back only one of these acknowledged \
+         writes; without faults, no id repeats."
+    );
+    PropertyFailure::new("id-reused", sentence).with_witnesses([first.event, second.event])
+}

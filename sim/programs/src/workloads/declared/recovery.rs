@@ -1,0 +1,159 @@
+//! Schedules the tries with which a run tests that its declared operations have recovered.
+//!
+//! An operation that has failed since the faults gets a first round, which ends at its first
+//! failure. It then gets a last round after `checks.recovers_within`. Only that one is judged.
+
+use super::DeclaredWorkload;
+use super::call::{Arg, Call};
+use crate::health::{Round, TRIES, Try};
+use crate::workloads::generator::Draft;
+use crate::workloads::judge::WorkloadHistory;
+use squall::engine::processes::{REFUSABLE_CLASS, TryContext};
+use squall::prelude::*;
+use std::collections::VecDeque;
+
+/// The pause before each call of a first round.
+const FIRST_PAUSE: Span = Span::millis(20);
+/// The pause before each try of a last round. It is that of the external client.
+const LAST_PAUSE: Span = Span::millis(500);
+
+#[derive(Clone, Copy)]
+enum Stage {
+    /// The operation has recovered after this many successes.
+    First(usize),
+    /// The round begins no earlier than this time.
+    Last(Time),
+}
+
+#[derive(Default)]
+pub(super) struct Schedule {
+    /// The rounds that remain, with the current one first. `None` until the tries begin.
+    rounds: Option<VecDeque<(String, Stage)>>,
+    tries: Vec<Try>,
+    /// The operations that the current try has yet to invoke. All but the last create its data.
+    steps: VecDeque<String>,
+    /// When the current try began.
+    began: Option<Time>,
+    last_rounds: Vec<(String, Vec<Try>)>,
+}
+
+impl DeclaredWorkload {
+    /// Makes a control repeat the last rounds of another run, and no others.
+    pub(crate) fn schedule_rounds(&self, rounds: &[(String, Time)]) {
+        let rounds = rounds.iter().map(|(name, start)| (name.clone(), Stage::Last(*start)));
+        self.schedule.borrow_mut().rounds = Some(rounds.collect());
+    }
+
+    pub(crate) fn take_rounds(&self) -> Vec<(String, Vec<Try>)> {
+        std::mem::take(&mut self.schedule.borrow_mut().last_rounds)
+    }
+
+    pub(crate) fn next_try(
+        &self,
+        history: &WorkloadHistory,
+        cx: TryContext,
+    ) -> Option<(Time, Call)> {
+        let Schedule { rounds, tries, steps, began, last_rounds } =
+            &mut *self.schedule.borrow_mut();
+        let rounds = rounds.get_or_insert_with(|| self.first_rounds(history, cx));
+        let index = history.operations.len();
+        if steps.is_empty()
+            && let Some(sent) = began.take()
+        {
+            let (event, error) =
+                (EventId(history.operations[index - 1].invoked), self.error_of(history, index - 1));
+            let has_failed = error.is_some();
+            tries.push(Try { sent, ended: cx.now, event, error });
+            match rounds.pop_front()? {
+                (name, Stage::First(_)) if has_failed => {
+                    rounds.push_back((name, Stage::Last(cx.deadline)));
+                    tries.clear();
+                }
+                (_, Stage::First(needed)) if tries.len() == needed => tries.clear(),
+                (name, Stage::Last(_)) if Round::first_of(tries).is_some() => {
+                    last_rounds.push((name, std::mem::take(tries)));
+                }
+                unfinished => rounds.push_front(unfinished),
+            }
+        }
+        let (name, stage) = rounds.front()?;
+        let at = match stage {
+            Stage::Last(start) if began.is_none() => (cx.now + LAST_PAUSE).max(*start),
+            _ => cx.now + FIRST_PAUSE,
+        };
+        if began.is_none() {
+            *began = Some(at);
+            self.add_steps(name, &mut Vec::new(), steps);
+        }
+        Some((at, self.generate_try(&steps.pop_front()?, cx.client, index)))
+    }
+
+    /// Returns a round for each operation of the workload that has failed since the faults, and a
+    /// single try for each that has not been invoked since then.
+    fn first_rounds(&self, history: &WorkloadHistory, cx: TryContext) -> VecDeque<(String, Stage)> {
+        let mut rounds = VecDeque::new();
+        for name in self.declarations.keys() {
+            let is_own = |index: &usize| {
+                history.operations[*index].operation.call().is_some_and(|it| it.name == *name)
+            };
+            let mut recent =
+                (cx.first_after_faults..history.operations.len()).filter(is_own).peekable();
+            if recent.peek().is_none() && (0..cx.first_after_faults).any(|index| is_own(&index)) {
+                rounds.push_back((name.clone(), Stage::First(1)));
+            } else if recent.any(|index| self.error_of(history, index).is_some()) {
+                rounds.push_back((name.clone(), Stage::First(TRIES)));
+            }
+        }
+        rounds
+    }
+
+    /// Returns why the call at a history index did not succeed. A 4xx that the operation lists is
+    /// a success, except for the plain reads and writes of a model, which must take effect again.
+    fn error_of(&self, history: &WorkloadHistory, index: usize) -> Option<String> {
+        let (entry, journal) = (&history.operations[index], self.journal.borrow());
+        if entry.answer().is_some() {
+            return None;
+        }
+        let call = entry.operation.call()?;
+        let record = journal.records.iter().rfind(|it| it.call.id == call.id);
+        let is_listed = |status| self.declarations[&call.name].fails.contains(&status);
+        if record.and_then(|it| it.rejection).is_some_and(is_listed)
+            && entry.operation.class() == REFUSABLE_CLASS
+        {
+            return None;
+        }
+        Some(record.and_then(|it| it.error.clone()).unwrap_or_else(|| "no result".to_string()))
+    }
+
+    /// Appends the enabled operations whose results `name` needs, and then `name` itself.
+    fn add_steps<'a>(
+        &'a self,
+        name: &'a str,
+        seen: &mut Vec<&'a str>,
+        steps: &mut VecDeque<String>,
+    ) {
+        seen.push(name);
+        for source in self.declarations[name].sources() {
+            if !seen.contains(&source) && self.enabled.contains(&self.kind_of(source)) {
+                self.add_steps(source, seen, steps);
+            }
+        }
+        steps.push_back(name.to_string());
+    }
+
+    fn kind_of(&self, name: &str) -> usize {
+        self.declarations.keys().position(|it| it == name).expect("the operation is declared")
+    }
+
+    fn generate_try(&self, name: &str, client: u32, index: usize) -> Call {
+        let draft = Draft { kind: self.kind_of(name), ..self.final_draft(client, index).0 };
+        let mut call = Call { twice: false, ..self.generate(draft) };
+        // No call has the id 0, so each argument gets the latest result.
+        for arg in call.args.values_mut() {
+            if let Arg::Result { id, .. } = arg {
+                *id = 0;
+            }
+        }
+        call
+    }
+}
