@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Compares the build times and the speed of the working tree with those of the last release.
 
-Usage: build_time.py DIR [PART...]. The parts are install, new, workspace and speed; the last three
-run install first if they need its binaries. Every figure is CPU time of all processes, and both
+Usage: build_time.py DIR [PART...]. The parts are install, quick, new, workspace and speed; a part
+runs install first if it needs its results. Every figure is CPU time of all processes, and both
 versions are measured back to back in fresh copies below DIR. Keep the machine otherwise idle.
 """
 
+import functools
 import json
 import os
 import random
@@ -17,7 +18,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-RELEASE = "01cbaad"
+RELEASE = "f44fb4f"
 ROOT = Path(__file__).resolve().parent.parent
 VERSIONS = ("release", "current")
 
@@ -66,10 +67,10 @@ def binary(version: str) -> Path:
     return work / version / "bin/squall"
 
 
-def report_build(name: str, release: float, current: float) -> None:
-    ratio, bound = current / release, f" (at most {BUILD_LIMIT})"
+def report_build(name: str, release: float, current: float, limit: float = BUILD_LIMIT) -> None:
+    ratio, bound = current / release, f" (at most {limit})"
     print(f"{name:<22} {release:8.1f} s {current:8.1f} s {ratio:6.2f}{bound}", flush=True)
-    if ratio > BUILD_LIMIT:
+    if ratio > limit:
         failures.append(name)
 
 
@@ -83,12 +84,27 @@ def report_speed(name: str, measure: Callable[[Path], float]) -> None:
         failures.append(name)
 
 
-def install() -> None:
+@functools.cache
+def install() -> float:
+    """Returns the CPU seconds of the release's install."""
     seconds = []
     for version in VERSIONS:
         command = ["cargo", "install", "--force", "--locked", "--path", "scenarios", "--root"]
         seconds.append(run([*command, work / version], export_sources(version))[0])
-    report_build("install", *seconds)
+    report_build("install", seconds[0], seconds[1], 1.0)
+    return seconds[0]
+
+
+def quick() -> None:
+    """Compares a newcomer's first commands with the release's install."""
+    baseline, source, crate = install(), export_sources("current"), work / "current/first"
+    first = "cargo run --profile quick -- run raft/partition --seed 42"
+    report_build("first run", baseline, run([*first.split()], source)[0], 0.4)
+    report_build("core suite", baseline, run(["cargo", "core-tests"], source)[0], 0.6)
+    shutil.rmtree(crate, ignore_errors=True)
+    run([source / "target/quick/squall", "new", crate], work)
+    test = "env SQUALL_SEEDS=20 cargo test --profile quick"
+    report_build("quick first test", baseline, run([*test.split()], crate)[0], 0.15)
 
 
 def new() -> None:
@@ -167,7 +183,13 @@ def speed() -> None:
     report_speed("check, million ops/s", rate(1, "check", history))
 
 
-PARTS = {"install": install, "new": new, "workspace": workspace, "speed": speed}
+PARTS: dict[str, Callable[[], object]] = {
+    "install": install,
+    "quick": quick,
+    "new": new,
+    "workspace": workspace,
+    "speed": speed,
+}
 
 if __name__ == "__main__":
     if len(sys.argv) < 2 or not set(sys.argv[2:]) <= PARTS.keys():
