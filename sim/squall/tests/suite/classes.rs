@@ -43,7 +43,7 @@ impl Protocol for Office {
 fn failure_shows_fields_and_notes_whatever_their_names() {
     let check = squall::check::<Office>().scenario(scenario! { [cluster] nodes = 3 }).seed(0);
     let message = panic_message(|| {
-        check.holds();
+        check.regressions(concat!(env!("CARGO_TARGET_TMPDIR"), "/classes")).holds();
     });
     let fields = ["printer_jobs", "scanner_jobs", "prints", "connections"];
     fields.iter().for_each(|name| assert_contains(&message, &[&format!("{name} 0 -> 1")]));
