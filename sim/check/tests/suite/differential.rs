@@ -3,11 +3,11 @@
 
 use crate::brute_force;
 use squall_check::{
-    AuditedBank, Bank, Budget, CasRegister, Completion, Counter, GrowingList, GrowingListAnswer,
-    GrowingSet, History, HistoryGenerator, InjectedBug, Kafka, Kv, Lease, Lock, Log, MultiRegister,
-    PriorityQueue, Queue, Register, RegisterTxn, Semaphore, Serve, Set, SplitMix64, Stack, TextKv,
-    UniqueIds, ValueDistribution, Verdict, Whole, explain, is_linearizable, linearizable,
-    linearizable_with_quantum, verify_order, verify_window,
+    AuditedBank, Bank, Budget, CasRegister, Completion, Counter, CounterAnswer, CounterOp,
+    GrowingList, GrowingListAnswer, GrowingSet, History, HistoryGenerator, InjectedBug, Kafka, Kv,
+    Lease, Lock, Log, MultiRegister, PriorityQueue, Queue, Register, RegisterTxn, Semaphore, Serve,
+    Set, SplitMix64, Stack, TextKv, UniqueIds, ValueDistribution, Verdict, Whole, explain,
+    is_linearizable, linearizable, linearizable_with_quantum, verify_order, verify_window,
 };
 
 /// Returns a generator for a small history. Three out of four seeds inject a flaw.
@@ -167,6 +167,60 @@ fn reordered_list_reads_match_brute_force() {
             verify_order::<GrowingList>(&history, order).expect("the order should verify");
         }
     }
+}
+
+/// The search prunes a state that exceeds a later read, which is wrong if the counter can decrease.
+#[test]
+fn counters_that_decrease_or_overflow_match_brute_force() {
+    let mut accepted = 0;
+    for seed in 0..crate::history_count(2500) {
+        let (mut history, mut rng) = (History::default(), SplitMix64::new(seed));
+        let mut sum = 0_i64;
+        for client in 1..8 {
+            let amount = [1, 2, 3, -2, i64::MAX][rng.below(5) as usize];
+            let start = u64::from(client + rng.below(3));
+            let (add, end) = (CounterOp::Add(amount), start + u64::from(rng.below(3)));
+            let kind = rng.below(5);
+            match kind {
+                0 => _ = history.complete(client, add, CounterAnswer::Added, start, end),
+                1 | 2 => _ = history.add_pending(client, add, start),
+                _ => {
+                    _ = history.complete(
+                        client,
+                        CounterOp::Read,
+                        CounterAnswer::Value(sum),
+                        start,
+                        end,
+                    )
+                }
+            }
+            sum = sum.wrapping_add(if kind < 2 { amount } else { 0 });
+        }
+        history.operations.sort_by_key(|operation| operation.invoked);
+        let expected = brute_force::is_linearizable::<Counter>(&history);
+        assert_eq!(
+            is_linearizable::<Counter>(&history, Budget::default()),
+            Some(expected),
+            "{seed}"
+        );
+        accepted += u64::from(expected);
+    }
+    assert!((200..crate::history_count(2500)).contains(&accepted), "{accepted}");
+}
+
+#[test]
+fn counter_with_many_lost_additions_is_decided() {
+    let mut history = History::default();
+    for client in 1..=200 {
+        history.add_pending(client, CounterOp::Add(i64::from(client % 5) + 1), 0);
+    }
+    // The read is concurrent with both additions, and sees only the one that returns last.
+    for (round, at) in (0..100).zip((1..).step_by(10)) {
+        history.complete(201, CounterOp::Add(1), CounterAnswer::Added, at, at + 1);
+        history.complete(202, CounterOp::Read, CounterAnswer::Value(5 * round + 4), at, at + 2);
+        history.complete(203, CounterOp::Add(4), CounterAnswer::Added, at, at + 3);
+    }
+    assert_eq!(is_linearizable::<Counter>(&history, Budget(100_000)), Some(true));
 }
 
 /// Defines one test per model that compares the checkers with brute force.

@@ -150,6 +150,18 @@ impl Model for Counter {
             (CounterOp::Read, Some(CounterAnswer::Added)) => None,
         }
     }
+
+    /// A history has fewer than 2^32 operations, so the sum of these amounts fits in an `i64`.
+    fn grows(operation: &CounterOp) -> bool {
+        matches!(operation, CounterOp::Read | CounterOp::Add(0..=0x7fff_ffff))
+    }
+
+    fn feasible(state: &i64, _: &CounterOp, answer: &CounterAnswer) -> bool {
+        match answer {
+            CounterAnswer::Value(value) => value.wrapping_sub(*state) >= 0,
+            CounterAnswer::Added => true,
+        }
+    }
 }
 
 impl Generate for Counter {
