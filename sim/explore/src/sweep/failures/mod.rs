@@ -119,7 +119,7 @@ impl FailureIndex {
         let cause = group.cause.as_deref().unwrap_or_default();
         self.passes
             .get(&group.scenario)
-            .map(|passes| failing.compare(passes, cause))
+            .map(|passes| failing.compare(passes, cause, self.groups.len()))
             .unwrap_or_default()
     }
 }

@@ -11,6 +11,8 @@ const TRAITS_MAX: usize = 20_000;
 const FAILURES_MIN: u64 = 3;
 /// The largest p-value at which a difference counts as significant.
 const SIGNIFICANCE: f64 = 0.005;
+/// The accepted probability that a sweep lists any trait by chance (the family-wise error rate).
+const SWEEP_RISK: f64 = 0.05;
 /// The maximum number of traits to list. Log templates and other traits each get this many.
 const LISTED_MAX: usize = 4;
 
@@ -130,9 +132,31 @@ impl TraitCounts {
         self.runs > 0 && !self.is_partial && self.count(&Trait::Template(template.into())) == 0
     }
 
+    /// Returns how many of these failing runs a listed trait must occur in.
+    fn least_count(&self) -> u64 {
+        FAILURES_MIN.max(self.runs.div_ceil(2))
+    }
+
+    /// Counts the traits that could be listed if other runs had been the failing ones.
+    fn count_candidates(&self, passes: &TraitCounts) -> usize {
+        let own = self.counts.iter().map(|(key, count)| count.saturating_add(passes.count(key)));
+        let others = passes.counts.iter().filter(|it| self.count(&it.0) == 0).map(|it| it.1);
+        let informative = self.least_count()..self.runs.saturating_add(passes.runs);
+        own.chain(others).filter(|total| informative.contains(total)).count()
+    }
+
     /// Returns the traits that occur in at least half of these runs but are much rarer in `passes`,
     /// most significant first. Omits log lines that only repeat the failure's `cause`.
-    pub(super) fn compare(&self, passes: &TraitCounts, cause: &str) -> Vec<CommonTrait> {
+    /// `groups` is the number of failure groups in the sweep.
+    pub(super) fn compare(
+        &self,
+        passes: &TraitCounts,
+        cause: &str,
+        groups: usize,
+    ) -> Vec<CommonTrait> {
+        // Bonferroni's correction.
+        let comparisons = self.count_candidates(passes) * groups;
+        let threshold = SIGNIFICANCE.min(SWEEP_RISK / comparisons as f64);
         let mut found = Vec::new();
         for (key, failing) in &self.counts {
             let own = (*failing, passes.count(key));
@@ -143,7 +167,7 @@ impl TraitCounts {
                 Trait::Fault(_) | Trait::Setting(..) => false,
                 Trait::Operation(_) | Trait::Before(..) | Trait::During(..) => passes.lacks_history,
             };
-            if is_unknown || *failing < FAILURES_MIN.max(self.runs.div_ceil(2)) {
+            if is_unknown || *failing < self.least_count() {
                 continue;
             }
             // An (operation, fault) trait must predict failure better than either part alone.
@@ -157,7 +181,7 @@ impl TraitCounts {
             let totals = (self.runs, passes.runs);
             if is_much_more_frequent(own, totals) {
                 let chance = fisher_exact(own, totals);
-                found.extend((chance <= SIGNIFICANCE).then_some((chance, key, own)));
+                found.extend((chance <= threshold).then_some((chance, key, own)));
             }
         }
         // Positive floats sort in the same order as their bit patterns.
@@ -206,4 +230,35 @@ fn fisher_exact(part: (u64, u64), all: (u64, u64)) -> f64 {
         sum += term;
     }
     sum
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use squall_engine::stream::{Stream, StreamKind};
+
+    /// Returns the traits of 100 runs with 36 settings of 4 values. An eighth of the runs fail.
+    fn sweep(seed: u64, has_cause: bool) -> Vec<CommonTrait> {
+        let mut random = Stream::named(seed, StreamKind::Vary, "traits");
+        let (mut failures, mut passes) = (TraitCounts::default(), TraitCounts::default());
+        for _ in 0..100 {
+            let values: Vec<u64> = (0..36).map(|_| random.below(4)).collect();
+            let cause = if has_cause { values[0] } else { random.below(4) };
+            let settings = values.iter().enumerate();
+            let counts =
+                settings.map(|(key, it)| (Trait::Setting(key.to_string(), it.to_string()), 1));
+            let set = if cause == 0 && random.below(2) == 0 { &mut failures } else { &mut passes };
+            set.merge(TraitCounts { runs: 1, counts: counts.collect(), ..TraitCounts::default() });
+        }
+        failures.compare(&passes, "", 1)
+    }
+
+    #[test]
+    fn unused_settings_are_rarely_listed_and_a_cause_is() {
+        let wrong = (0..100).filter(|seed| !sweep(*seed, false).is_empty()).count();
+        let is_found =
+            |seed: &u64| sweep(*seed, true).first().is_some_and(|it| it.description == "0 = 0");
+        let found = (0..20).filter(is_found).count();
+        assert!(wrong <= 5 && found >= 19, "{wrong} of 100 are wrong, {found} of 20 found");
+    }
 }
