@@ -85,11 +85,14 @@ impl Tally {
         for (sum, more) in self.operations.iter_mut().zip([stats.ok, stats.unknown, stats.failed]) {
             *sum += more;
         }
-        let Some(symptom) = run.symptom() else {
-            self.passed += 1;
-            return;
-        };
+        self.passed += u64::from(run.symptom().is_none());
         self.as_expected += u64::from(run.judgement == RunVerdict::AsExpected);
+        self.add_failure(run);
+    }
+
+    /// Adds only the failure of a run, if it has one. One counted run can have several failures.
+    pub(crate) fn add_failure(&mut self, run: &FinishedRun) {
+        let Some(symptom) = run.symptom() else { return };
         let name = symptom.to_string();
         let (example, judgement, cause) = (run.plan.seed, run.judgement, symptom.cause);
         self.add_failures(&name, &Failures { runs: 1, example, judgement, cause });

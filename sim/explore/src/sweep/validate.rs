@@ -84,7 +84,10 @@ fn validate_tally(tally: &Tally, path: &JsonPath) -> Result<(), InvalidValue> {
 
     let failures = tally.failures.values();
     let failed = failures.fold(0, |sum: u64, failures| sum.saturating_add(failures.runs));
-    if tally.passed.saturating_add(failed) != tally.runs {
+    // A run continues after a failed assertion, so it can count for several failures.
+    let least =
+        tally.failures.values().map(|it| it.runs).fold(tally.as_expected.min(failed), u64::max);
+    if !tally.runs.checked_sub(tally.passed).is_some_and(|it| (least..=failed).contains(&it)) {
         let expected = format!("the sum of {} passed and {failed} failed runs", tally.passed);
         return Err(InvalidValue::new(path.join("runs"), expected, tally.runs));
     }

@@ -350,8 +350,7 @@ impl SharedState<'_> {
                 Err(_) if lock(&self.findings).new_failure_count() > 0 => break,
                 Err(error) => return Err(SweepError::Words(error.to_string())),
             };
-            lock(&worker.tallies)[task.lane].add(&rerun);
-            self.done.fetch_add(1, Ordering::Relaxed);
+            lock(&worker.tallies)[task.lane].add_failure(&rerun);
             if let Some(finding) = Finding::from_run(&variant.called, &rerun) {
                 self.host.rerun_ended(task, &rerun, &sets);
                 self.record_finding(variant, finding, &rerun.plan, &sets)?;
