@@ -40,6 +40,7 @@ pub use what_if::{Runner, SavedPlan, WhatIfChange, WhatIfRun};
 #[doc(hidden)]
 pub use tui::{
     background::{Backend, LoadedRepro, Worker},
+    browser::subcommand::PROGRESS_VARIABLE,
     browser::{Browser, sweep::SweepListing},
     terminal::{App, run_app},
 };

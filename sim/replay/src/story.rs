@@ -26,7 +26,33 @@ pub(crate) fn select_story(recording: &Recording) -> Option<Selection> {
             builder.event(&recording.event_with_text(&event), &state);
         }
     }
-    Some(builder.select(&recording.outcome, &recording.operations, &novel_events(recording)))
+    let mut story =
+        builder.select(&recording.outcome, &recording.operations, &novel_events(recording));
+    if recording.has_programs() {
+        add_operations(recording, &mut story);
+    }
+    Some(story)
+}
+
+/// Adds the violation's witnesses to the outline, and the latest operations of a shrunk plan.
+fn add_operations(recording: &Recording, story: &mut Selection) {
+    const SCREEN_ROWS: usize = 20;
+    let witnesses = recording.violation().into_iter().flat_map(|it| it.witnesses.iter().copied());
+    let count = if recording.header.plan.operations.is_some() { SCREEN_ROWS } else { 0 };
+    let remaining = recording.operations.iter().rev().take(count).map(|call| call.invoked);
+    for id in witnesses.chain(remaining) {
+        let (start, end) = recording
+            .operation(id)
+            .map_or((id, id), |call| (call.invoked, call.completed.unwrap_or(call.invoked)));
+        if story.outline.contains(&start) || recording.event(end).is_none() {
+            continue;
+        }
+        for events in [&mut story.outline, &mut story.events] {
+            if let Err(index) = events.binary_search(&end) {
+                events.insert(index, end);
+            }
+        }
+    }
 }
 
 /// Returns the last few events that print a novel log line, meaning one that no passing run

@@ -100,7 +100,8 @@ impl Recording {
         if let Some(requests) = self.folding().describe_requests(event.id) {
             parts[0] = requests;
         } else if let Some(call) = self.operation(event.id).filter(|it| it.invoked != event.id) {
-            let result = call.answer.as_ref().map_or(call.ended.clone(), |it| format!("= {it}"));
+            let result =
+                call.answer.as_ref().map_or(format!("→ {}", call.ended), |it| format!("= {it}"));
             parts[0] = to_single_line(&format!("{} {result}", call.operation));
         } else if self.hides_input(event) {
             parts.remove(0);

@@ -308,7 +308,9 @@ impl Viewer<'_, '_> {
             }
         };
         let path = format!("squall-{}.{extension}", at.0);
-        let written = File::create_new(&path).and_then(|mut file| file.write_all(&bytes));
+        let written = File::create_new(&path).and_then(|mut file| {
+            file.write_all(&bytes).inspect_err(|_| drop(std::fs::remove_file(&path)))
+        });
         session.parts_mut().1.remark = Some(match written {
             Ok(()) => format!("saved to {path}"),
             Err(error) => format!("cannot write {path}: {error}"),

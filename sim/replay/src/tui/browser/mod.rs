@@ -1,6 +1,6 @@
 //! The sweep browser: lists failure groups and their runs, and previews or replays one of them.
 
-mod subcommand;
+pub(crate) mod subcommand;
 pub(crate) mod sweep;
 
 use crate::tui::background::{Backend, LoadedRepro, Task, Worker};

@@ -2,16 +2,21 @@
 
 use rustix::process::{Pid, Signal, kill_process};
 use squall_explore::text::to_single_line;
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, Read};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
+
+/// The variable that makes a subcommand write its progress line although it has no terminal.
+pub const PROGRESS_VARIABLE: &str = "SQUALL_INTERNAL_PROGRESS";
 
 /// A child process. Dropping it asks the process to stop.
 pub(crate) struct Subcommand {
     name: String,
     child: Child,
-    output: Receiver<String>,
+    output: Receiver<Vec<u8>>,
+    /// The line that has not ended yet, which shows the progress.
+    current_line: Vec<u8>,
     started: Instant,
     pub(crate) lines: Vec<String>,
     /// How the process has ended.
@@ -21,27 +26,38 @@ pub(crate) struct Subcommand {
 impl Subcommand {
     #[expect(clippy::disallowed_methods, reason = "the thread and the clock are not part of a run")]
     pub(crate) fn start(arguments: &[String]) -> io::Result<Subcommand> {
-        let ((reader, writer), (sender, output)) = (io::pipe()?, channel());
+        let ((mut reader, writer), (sender, output)) = (io::pipe()?, channel());
         let mut command = Command::new(std::env::current_exe()?);
         command.args(arguments).stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
-        let child = command.spawn()?;
+        let child = command.env(PROGRESS_VARIABLE, "1").spawn()?;
         std::thread::spawn(move || {
-            let mut lines = BufReader::new(reader).split(b'\n').map_while(Result::ok);
-            lines.try_for_each(|line| sender.send(to_single_line(&String::from_utf8_lossy(&line))))
+            let mut buffer = [0; 4096];
+            while let Ok(count @ 1..) = reader.read(&mut buffer)
+                && sender.send(buffer[..count].to_vec()).is_ok()
+            {}
         });
         let (name, started) = (arguments[0].clone(), Instant::now());
-        Ok(Subcommand { name, child, output, started, lines: Vec::new(), ending: None })
+        Ok(Subcommand {
+            name,
+            child,
+            output,
+            current_line: Vec::new(),
+            started,
+            lines: Vec::new(),
+            ending: None,
+        })
     }
 
     pub(crate) fn is_running(&self) -> bool {
         self.ending.is_none()
     }
 
-    /// Collects output until the process ends, or is silent for `timeout`.
+    /// Collects output until the process ends, or `timeout` has passed.
     pub(crate) fn poll(&mut self, timeout: Duration) {
+        let end = self.started.elapsed().saturating_add(timeout);
         while self.is_running() {
-            match self.output.recv_timeout(timeout) {
-                Ok(line) => self.lines.push(line),
+            match self.output.recv_timeout(end.saturating_sub(self.started.elapsed())) {
+                Ok(bytes) => bytes.into_iter().for_each(|byte| self.add_byte(byte)),
                 Err(RecvTimeoutError::Timeout) => return,
                 Err(RecvTimeoutError::Disconnected) => {
                     let code = self.child.wait().ok().and_then(|status| status.code());
@@ -50,6 +66,20 @@ impl Subcommand {
                 }
             }
         }
+    }
+
+    fn add_byte(&mut self, byte: u8) {
+        if byte == b'\n' {
+            self.lines.push(self.progress());
+        }
+        self.current_line.push(byte);
+        if byte == b'\n' || self.current_line.ends_with(b"\r\x1b[2K") {
+            self.current_line.clear();
+        }
+    }
+
+    pub(crate) fn progress(&self) -> String {
+        to_single_line(&String::from_utf8_lossy(&self.current_line))
     }
 
     /// Sends SIGTERM. `shrink` handles it by writing its best result so far.

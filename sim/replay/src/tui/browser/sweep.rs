@@ -159,6 +159,16 @@ impl SweepListing {
         })
     }
 
+    /// Returns the repro that the browser has shrunk in place of a group's own `repro`.
+    #[must_use]
+    pub fn find_shrunk(&self, repro: &Path) -> Option<&Path> {
+        let is_own = |failure: &Failure| failure.path == repro;
+        let group = self.groups.iter().find(|group| group.failures.iter().any(is_own))?;
+        // Another run of the group may belong to another variant.
+        let runs = group.failures.iter().filter(|it| is_own(it) || group.findings.len() == 1);
+        runs.map(|failure| &*failure.small_path).find(|path| path.exists())
+    }
+
     /// Lists the other groups that share seeds with `group`. A seed can be in several groups,
     /// because a run continues after a failed assertion.
     pub(crate) fn describe_overlaps(&self, group: &Group) -> Vec<String> {

@@ -72,9 +72,10 @@ fn draw_preview(
     let (width, own) = (usize::from(area.width), &group.findings[0]);
     let (heading, rows) = match &browser.command {
         Some(command) => {
+            let progress = break_line(&command.progress(), width, TextStyle::Bold);
             let rows =
                 command.lines.iter().flat_map(|line| break_line(line, width, TextStyle::Plain));
-            (command.describe(), rows.collect())
+            (command.describe(), progress.into_iter().chain(rows).collect())
         }
         None => {
             let heading = format!("{} · {}", own.signature, own.scenario);

@@ -222,22 +222,53 @@ pub(super) fn fit_row(
     let Some((input, notes)) = text.split_once(" · ").filter(|_| role.is_empty()) else {
         return shorten_request(text, room) + &role;
     };
-    let input =
-        shorten_request(input, room.saturating_sub(notes.chars().count() + 3).max(room / 2));
+    let least = split_request(input).map_or(0, |it| it.method + ARROW_WIDTH + it.outcome + 1);
+    let share = room.saturating_sub(notes.chars().count() + 3).max(room / 2).max(least);
+    let input = shorten_request(input, share.min(room));
+    if input.chars().count() + " · …".chars().count() >= room {
+        return input;
+    }
     truncate_end(&format!("{input} · {notes}"), room)
 }
 
-/// Shortens a request's row to `width`, keeping the response's duration and status visible.
+const ARROW_WIDTH: usize = 3;
+/// The width of the start of a response that takes priority over the request's target.
+const OUTCOME_WIDTH_MAX: usize = 16;
+
+/// The text of a request or an operation with its response.
+struct RequestRow<'a> {
+    request: &'a str,
+    arrow: &'a str,
+    /// The duration of a slow request, such as `(1.2 s) `.
+    duration: &'a str,
+    response: &'a str,
+    /// The width of the request's first word with an ellipsis.
+    method: usize,
+    /// The width of the start of the response.
+    outcome: usize,
+}
+
+fn split_request(text: &str) -> Option<RequestRow<'_>> {
+    let arrow = [" → ", " = "].into_iter().find(|arrow| text.contains(arrow))?;
+    let (request, rest) = text.split_once(arrow)?;
+    let end = if rest.starts_with('(') { rest.find(" s) ").map_or(0, |at| at + 4) } else { 0 };
+    let (duration, response) = rest.split_at(end);
+    let method = request.chars().take_while(|it| *it != ' ').count() + 1;
+    let status = response.chars().take_while(|it| !matches!(it, '{' | '[')).count();
+    let outcome = status.clamp("200 OK".len(), OUTCOME_WIDTH_MAX);
+    Some(RequestRow { request, arrow, duration, response, method, outcome })
+}
+
+/// Shortens a request's row to `width`, with priority for the method and the outcome.
 fn shorten_request(text: &str, width: usize) -> String {
-    let Some((request, response)) = text.split_once(" → ") else {
+    let Some(row) = split_request(text).filter(|_| text.chars().count() > width) else {
         return truncate_end(text, width);
     };
-    let status = response
-        .find(['{', '['])
-        .map_or(response.len(), |body| body.max("200 OK ".len()))
-        .min(width / 2);
-    let request = truncate_end(request, width.saturating_sub(status + 3));
-    truncate_end(&format!("{request} → {response}"), width)
+    let RequestRow { request, arrow, duration, response, method, outcome } = row;
+    let room = width.saturating_sub(ARROW_WIDTH + (outcome + 1).min(response.chars().count()));
+    let duration = if room >= method + duration.len() { duration } else { "" };
+    let request = truncate_end(request, (room - duration.len()).max(method.min(width / 2)));
+    truncate_end(&format!("{request}{arrow}{duration}{response}"), width)
 }
 
 /// Shortens an event description to `max_width`, truncating the details before the outcome.
@@ -342,6 +373,29 @@ fn draw_global_event(canvas: &mut Canvas<'_>, columns: &ColumnLayout, y: u16) {
     for x in columns.lanes..columns.text.saturating_sub(1) {
         if !columns.is_lane_column(x) {
             canvas.draw_glyph(x, y, '╌', TextStyle::Fault);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn narrow_row_keeps_the_method_and_the_outcome() {
+        for (text, method, outcome) in [
+            (
+                "DELETE /api/v1/orders/17/items/4 → (12.5 s) 503 Service Unavailable",
+                "DELETE",
+                "503",
+            ),
+            ("charge value=4 token=3004 account=alice (sent twice) = 1234", "charge", "= 1234"),
+        ] {
+            for width in 16..80 {
+                let row = shorten_request(text, width);
+                assert!(row.starts_with(method) && row.contains(outcome), "{row}");
+                assert!(row.chars().count() <= width, "{row}");
+            }
         }
     }
 }
