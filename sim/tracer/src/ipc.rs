@@ -460,6 +460,12 @@ pub enum ClientEvent {
     Dropped,
 }
 
+impl ClientEvent {
+    /// The tracer resets a connection once the bytes of one [`ClientEvent::Data`] exceed this.
+    #[doc(hidden)]
+    pub const DATA_MAX: usize = 100 << 20;
+}
+
 /// An output stream of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[non_exhaustive]

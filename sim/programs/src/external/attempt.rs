@@ -77,7 +77,7 @@ impl Attempt {
         is_stream: &mut Option<bool>,
         inputs: &mut Vec<Input>,
     ) -> Option<Ended> {
-        let (is_closed, is_timeout) = (self.receive(cx.response), self.sent + cx.timeout <= cx.now);
+        let (is_closed, is_timeout) = (self.receive(cx), self.sent + cx.timeout <= cx.now);
         let is_established = self.connection.is_established;
         let has_begun = self.head.as_ref().is_some_and(|it| it.is_open_ended && it.status < 300);
         let mut status = match self.connection.ended.first() {
@@ -116,12 +116,13 @@ impl Attempt {
     }
 
     /// Processes the events of the connection. Returns true if it has been closed.
-    fn receive(&mut self, response: &Response) -> bool {
+    fn receive(&mut self, cx: &Context<'_>) -> bool {
         let mut is_closed = false;
-        for (_, event) in response.clients.iter().filter(|(id, _)| *id == self.id) {
+        for (_, event) in cx.response.clients.iter().filter(|(id, _)| *id == self.id) {
             match event {
                 ClientEvent::Connected => self.connection.is_established = true,
                 ClientEvent::Data(bytes) => {
+                    cx.run.check_response_size(self.hop.node, bytes.len());
                     self.prefix.extend(bytes.iter().take(PREFIX_SIZE - self.prefix.len()));
                     self.connection.feed(Side::Server, bytes, Time::ZERO);
                     if let Some(mut decoder) = self.decoder.take() {

@@ -28,6 +28,7 @@ use squall::engine::sim::{CrashLosses, ProtocolWarning};
 use squall::engine::subject::PlanError;
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
+use squall_tracer::ipc::ClientEvent;
 use squall_tracer::ipc::{
     CoreSettings, Crash, DumpRequest, ExitStatus, JobId, NodeDump, Packet, Request, Response,
     Settings, Warning,
@@ -375,6 +376,17 @@ impl Run {
         let problems = loopback.into_iter().chain(self.unmet_needs.borrow().hints(&self.roster));
         let hint: String = problems.flat_map(|problem| ["; ".to_string(), problem]).collect();
         self.error.get_or_init(|| PlanError(format!("{}: {message}{hint}", self.label)));
+    }
+
+    /// Ends the run with an error if a response to one of squall's clients is too large to keep.
+    pub(crate) fn check_response_size(&self, node: NodeId, size: usize) {
+        if size > ClientEvent::DATA_MAX {
+            let (name, limit) = (self.roster.name(node), ClientEvent::DATA_MAX >> 20);
+            self.abort(&format!(
+                "{name} sent a response of more than {limit} MiB, which squall's clients do not \
+                 accept; request a smaller one, or use a driver"
+            ));
+        }
     }
 
     pub(crate) fn error(&self) -> Option<PlanError> {

@@ -147,6 +147,7 @@ impl Connections {
             ClientEvent::Dropped => connection.is_dropped = true,
             ClientEvent::Data(bytes) => {
                 connection.received.extend_from_slice(bytes);
+                process.run.check_response_size(process.id, connection.received.len());
                 connection.deliver_responses(cx, self.client, process, shared);
                 redirect = connection.take_redirect();
                 connection.check_unsolicited(self.client, process);

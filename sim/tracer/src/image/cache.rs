@@ -28,7 +28,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 /// The size limit of the repro in an archive, in bytes.
-const REPRO_MAX: u64 = 256 << 20;
+const REPRO_MAX: u64 = 32 << 20;
+/// The limit on the JSON values of a repro. Parsed, each takes up to 700 bytes in every copy of it.
+const REPRO_VALUES_MAX: usize = 250_000;
 pub(super) const CONFIG: &str = "config.json";
 pub(super) const DIRECTORIES: &str = "directories";
 pub(super) const FILES: &str = "files";
@@ -212,6 +214,9 @@ pub(crate) fn load_packed(path: &Path, cache: &Path) -> io::Result<(Archive, Str
         return invalid(format!("{} is larger than {} MiB", pack::REPRO, REPRO_MAX >> 20));
     }
     let repro = io::read_to_string(repro).map_err(about(pack::REPRO))?;
+    if repro.bytes().filter(|byte| b",[{".contains(byte)).count() > REPRO_VALUES_MAX {
+        return invalid(format!("{} has more than {REPRO_VALUES_MAX} values", pack::REPRO));
+    }
     for tag in index.images.iter_mut().map(|it| &mut it.1).chain([&mut index.host]) {
         *tag = cache.unpack(&source, tag.to_str())?.directory;
         // The size limits apply to the sum of all images in the archive.

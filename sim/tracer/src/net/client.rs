@@ -34,6 +34,12 @@ impl Clients {
         }
     }
 
+    /// Returns true if a server has sent too much without blocking, and so may never stop.
+    fn has_overflowed(&self, client: ClientId) -> bool {
+        let event = self.data_events.get(&client).map(|index| &self.events[*index].1);
+        matches!(event, Some(ClientEvent::Data(bytes)) if bytes.len() > ClientEvent::DATA_MAX)
+    }
+
     fn remove(&mut self, client: ClientId) {
         self.sockets.remove(&client);
         self.data_events.remove(&client);
@@ -109,7 +115,9 @@ impl Stack {
             socket.receiver.consume(bytes.len());
             self.clients.received(client, bytes);
         }
-        if socket.receiver.finished || socket.state == State::Closed {
+        let has_overflowed = self.clients.has_overflowed(client);
+        socket.options.reset_on_close |= has_overflowed;
+        if socket.receiver.finished || socket.state == State::Closed || has_overflowed {
             self.clients.remove(client);
             self.clients.events.push((client, ClientEvent::Closed));
             self.orphan(id);

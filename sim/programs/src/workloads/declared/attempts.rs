@@ -49,6 +49,8 @@ pub(super) struct Record {
     has_failed: bool,
     /// The result of the first successful attempt.
     pub(super) result: Option<Box<CallResult>>,
+    /// The JSON of `result` before it was reduced, if a final check needs it.
+    whole_result: Option<String>,
     /// The result of a later attempt, if it differs from `result`.
     pub(super) other_result: Option<Value>,
     /// The event at which `result` arrived.
@@ -99,12 +101,13 @@ impl Record {
             None if self.has_failed => "fail",
             None => "unknown",
         };
+        let whole = self.whole_result.as_ref().and_then(|it| it.parse::<Value>().ok());
         json!({
             "client": self.process.to_string(),
             "op": self.call.name,
             "args": self.args(),
             "status": status,
-            "result": self.result.as_ref().map(|result| &result.value),
+            "result": whole.as_ref().or(self.result.as_ref().map(|result| &result.value)),
             "start_ns": self.start.as_nanos(),
             "end_ns": self.end.map(Time::as_nanos),
         })
@@ -177,6 +180,7 @@ impl DeclaredWorkload {
             attempts: 0,
             has_failed,
             result: None,
+            whole_result: None,
             other_result: None,
             event: EventId::BEGINNING,
             error: None,
@@ -188,13 +192,19 @@ impl DeclaredWorkload {
     pub(crate) fn end_attempt(
         &self,
         request: &Request<WorkloadModel>,
-        outcome: Outcome<Answer>,
+        mut outcome: Outcome<Answer>,
     ) -> Outcome<Answer> {
         let journal = &mut *self.journal.borrow_mut();
         let index = journal.by_request[&(request.process, request.number)];
         let record = &mut journal.records[index];
         let can_retry =
             self.declarations[&record.call.name].idempotent && record.attempts < MAX_ATTEMPTS;
+        if let Outcome::Done(Answer::Declared(result)) = &mut outcome {
+            let whole = self.reduce(&result.name, &mut result.value);
+            if record.result.is_none() {
+                record.whole_result = whole;
+            }
+        }
         match (outcome, &record.result) {
             (Outcome::Done(Answer::Declared(result)), None) => {
                 (record.result, record.end) = (Some(result), Some(now()));

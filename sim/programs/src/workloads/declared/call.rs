@@ -157,7 +157,7 @@ impl Display for CallResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.model {
             Some(answer) => answer.fmt(f),
-            None => f.write_str(&preview::shorten(&self.value.to_string())),
+            None => f.write_str(&super::results::describe(&self.value)),
         }
     }
 }

@@ -29,6 +29,22 @@ fn escape_json(value: &Value) -> String {
     if value.is_string() { text[1..text.len() - 1].to_string() } else { text }
 }
 
+fn escape_xml(value: &Value) -> String {
+    let entities =
+        [('&', "&amp;"), ('<', "&lt;"), ('>', "&gt;"), ('"', "&quot;"), ('\'', "&apos;")];
+    entities.into_iter().fold(plain_text(value), |text, (char, entity)| text.replace(char, entity))
+}
+
+/// Returns the function that escapes the arguments in a body of this type.
+fn escape_for(content_type: &str) -> fn(&Value) -> String {
+    match content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase() {
+        name if name.contains("x-www-form-urlencoded") => percent_encode,
+        name if name.contains("json") => escape_json,
+        name if name.ends_with("/xml") || name.ends_with("+xml") => escape_xml,
+        _ => plain_text,
+    }
+}
+
 /// How far a declared request has been redirected.
 #[derive(Default)]
 pub(crate) struct Hop {
@@ -97,12 +113,7 @@ impl DeclaredWorkload {
             text += &format!("{name}: {value}\r\n");
         }
         let content_type = declaration.header("content-type");
-        let escape = match content_type {
-            Some(name) if name.contains("x-www-form-urlencoded") => percent_encode,
-            Some(name) if !name.contains("json") => plain_text,
-            _ => escape_json,
-        };
-        let body = fill(template, escape);
+        let body = fill(template, content_type.map_or(escape_json, escape_for));
         if template.is_some() && content_type.is_none() {
             text += "Content-Type: application/json\r\n";
         }
@@ -201,5 +212,22 @@ fn parse_numbers(value: &Value) -> Value {
         Value::String(text) => text.parse::<i64>().map_or_else(|_| value.clone(), Value::from),
         Value::Array(items) => items.iter().map(parse_numbers).collect(),
         _ => value.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arguments_are_escaped_for_the_content_type() {
+        for (content_type, expected) in [
+            ("application/JSON", r#"a<b&\""#),
+            ("Application/Atom+XML; charset=utf-8", "a&lt;b&amp;&quot;"),
+            ("application/X-WWW-Form-URLEncoded", "a%3Cb%26%22"),
+            ("text/plain; name=a.json", "a<b&\""),
+        ] {
+            assert_eq!(escape_for(content_type)(&json!("a<b&\"")), expected);
+        }
     }
 }

@@ -11,6 +11,7 @@ mod ids;
 mod pointers;
 mod properties;
 mod recovery;
+mod results;
 mod settings;
 mod source;
 mod transport;
@@ -42,6 +43,8 @@ pub(crate) struct DeclaredWorkload {
     calm_start: Time,
     /// The indices of the operations that the scenario has not switched off.
     enabled: Vec<usize>,
+    /// Whether a final check gets the history.
+    keeps_history: bool,
     journal: RefCell<Journal>,
     schedule: RefCell<recovery::Schedule>,
     pointers: RefCell<pointers::Matches>,
@@ -69,6 +72,7 @@ impl DeclaredWorkload {
             seed: plan.seed,
             keys,
             calm_start: Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm),
+            keeps_history: config.final_checks.iter().any(|check| check.history),
             journal: RefCell::default(),
             schedule: RefCell::default(),
             pointers: RefCell::default(),

@@ -6,7 +6,6 @@ use super::attempts::Record;
 use super::call::{Arg, Call};
 use super::generator::FIRST_FINAL_ID;
 use crate::history::violation;
-use crate::preview;
 use crate::workloads::judge::{self, WorkloadHistory};
 use crate::workloads::model::Operation;
 use squall::check_histories::GrowingSetOp;
@@ -93,7 +92,7 @@ impl DeclaredWorkload {
             && call.model.is_none()
             && has_stable_result
         {
-            let other = preview::shorten(&other.to_string());
+            let other = super::results::describe(other);
             ("applied-twice", format!("returned {result}, and {other} when it was repeated"), None)
         } else if result.is_empty() || self.has_old_rules.get() && result.value == false {
             let index = find(call.reads_back?)?;

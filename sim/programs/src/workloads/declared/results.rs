@@ -1,0 +1,49 @@
+//! Reduces a large result to the parts that checks and later calls need.
+
+use super::DeclaredWorkload;
+use crate::config::Argument;
+use crate::preview;
+use serde_json::{Value, json};
+use squall::engine::digest::FixedHasher;
+use std::hash::Hasher;
+
+/// A result whose JSON has at most this many bytes is kept whole.
+const WHOLE_SIZE_MAX: usize = 200;
+/// The key of a reduced result that has the start of the original and its hash.
+const SUMMARY_KEY: &str = "…";
+
+impl DeclaredWorkload {
+    /// Reduces a result of the operation `name`. The pointers of arguments select the same values
+    /// as before, and results that differed still differ. Returns the original as JSON, if a final
+    /// check needs that.
+    pub(super) fn reduce(&self, name: &str, value: &mut Value) -> Option<String> {
+        let text = value.to_string();
+        if text.len() <= WHOLE_SIZE_MAX || self.has_old_rules.get() {
+            return None;
+        }
+        let mut hasher = FixedHasher::new();
+        hasher.write(text.as_bytes());
+        let mut reduced = json!({ SUMMARY_KEY: [preview::shorten(&text), hasher.finish()] });
+        let arguments = self.declarations.values().flat_map(|it| it.args.values());
+        for (_, pointer) in arguments.filter_map(Argument::source).filter(|it| it.0 == name) {
+            let Some(part) = value.pointer(pointer) else { continue };
+            if let Some(slot) = reduced.pointer_mut(pointer) {
+                slot.clone_from(part);
+                continue;
+            }
+            // A pointer does not distinguish an index from a key, so lists become objects.
+            let keys =
+                pointer.split('/').skip(1).map(|it| it.replace("~1", "/").replace("~0", "~"));
+            keys.fold(&mut reduced, |parent, key| &mut parent[key]).clone_from(part);
+        }
+        *value = reduced;
+        self.keeps_history.then_some(text)
+    }
+}
+
+/// Returns the start of a result, which may have been reduced.
+pub(super) fn describe(value: &Value) -> String {
+    value[SUMMARY_KEY][0]
+        .as_str()
+        .map_or_else(|| preview::shorten(&value.to_string()), String::from)
+}
