@@ -12,7 +12,7 @@ use squall_check::format::{Datum, Format, FormatError};
 use squall_check::txn::Assumptions;
 use squall_check::{Budget, FailMeans};
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Read, Write};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 /// Arguments of `squall check`.
@@ -338,9 +338,11 @@ fn open_reader(path: &Path) -> io::Result<Box<dyn Read>> {
 
 fn write_html_page(path: &str, page: &[u8]) -> Result<(), CliError> {
     let written = File::create(path).and_then(|file| {
-        let mut file = BufWriter::new(file);
-        file.write_all(page)?;
-        file.flush()
+        (&file).write_all(page).inspect_err(|_| {
+            if std::fs::symlink_metadata(path).is_ok_and(|it| it.is_file()) {
+                let _ = std::fs::remove_file(path);
+            }
+        })
     });
     written.map_err(|error| {
         let reason = match error.kind() {

@@ -9,12 +9,12 @@ use squall_engine::event::Event;
 use squall_engine::plan::Plan;
 use squall_engine::subject::PlanError;
 use squall_engine::trace::{Reader, RunState};
-use squall_explore::files::format_write_error;
+use squall_explore::files::{Temporary, format_write_error};
 use squall_explore::repro::{Repro, StoredRepro};
 use squall_explore::{Executor, Readers};
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PackArgs {
@@ -24,15 +24,6 @@ pub(crate) struct PackArgs {
     /// Abort if one handler runs longer than this.
     #[arg(long, value_name = "TIME", default_value = LimitArgs::DEFAULT_TIMEOUT)]
     handler_timeout: String,
-}
-
-/// A file that is removed when this is dropped.
-struct Temporary(PathBuf);
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
-    }
 }
 
 /// Hashes the output of programs, which the digest omits.
@@ -62,17 +53,17 @@ pub(crate) fn pack(
         .ok_or_else(|| usage("its nodes are not real programs, so it runs without an archive"))?;
     repro_file::warn_changed_files(subject, &stored, path, console);
     let [partial, trace] = ["tgz", "trace"]
-        .map(|end| Temporary(format!("{stem}.{}.{end}", std::process::id()).into()));
+        .map(|end| Temporary::new(format!("{stem}.{}.{end}", std::process::id()).into()));
     let mut executor = Executor::new(subject, console.clock, create_hang_watchdog(timeout));
     let (mut output, mut replayed_output) = (OutputHash::default(), OutputHash::default());
-    let listing = portability.pack(&stored.plan, &partial.0, &mut |plan| {
+    let listing = portability.pack(&stored.plan, &partial.path, &mut |plan| {
         output = OutputHash::default();
-        let recorded = record(&mut executor, &stored, plan, &trace.0, &mut output);
+        let recorded = record(&mut executor, &stored, plan, &trace.path, &mut output);
         let recorded = recorded.map_err(|error| PlanError(format!("{path}: {error}")))?;
-        Ok((recorded.to_json(), trace.0.clone()))
+        Ok((recorded.to_json(), trace.path.clone()))
     })?;
 
-    let (_, packed) = repro_file::read(catalogue, &partial.0.to_string_lossy())?;
+    let (_, packed) = repro_file::read(catalogue, &partial.path.to_string_lossy())?;
     let outcome = executor.run(packed.plan.clone(), Some(&mut replayed_output))?.report.outcome;
     if packed.digest != Some(outcome.digest.to_string())
         || packed.signature != outcome.violation().map(|violation| violation.signature())
@@ -89,7 +80,7 @@ pub(crate) fn pack(
         ));
     }
     let archive = format!("{stem}{}", repro_file::ARCHIVE_EXTENSION);
-    fs::rename(&partial.0, &archive)
+    fs::rename(&partial.path, &archive)
         .map_err(|error| CliError::Usage(format_write_error(archive.as_ref(), &error)))?;
     console.eprint_line(
         "Check for secrets before you share the archive. It has the scenario, all output, and:",

@@ -9,9 +9,9 @@ use crate::ops::determinism::Cause;
 use crate::ops::failing_run::{FailingRun, load_failing_run};
 use crate::ops::limits::SearchLimits;
 use crate::ops::measuring::Measurement;
-use crate::ops::repro_file;
 use crate::ops::repro_file::run_file_stem;
 use crate::ops::shrinking::shrink_with_progress;
+use crate::ops::{repro_file, secrets};
 use crate::options::{FailureArgs, LimitArgs, SearchArgs, heading};
 use crate::output::formatting::{format_count, format_duration, format_number, shell_quote_path};
 use crate::output::shrink_summary::{format_changed_settings, format_obstacles};
@@ -42,6 +42,8 @@ pub(crate) struct ShrinkArgs {
     pub(crate) json: bool,
 }
 
+/// Even a shrink of fewer runs gets the measuring budget of this many.
+const EARLIER_RUNS_MIN: u64 = 40;
 const AFTER: &str = "`squall help guide exit-codes` lists the fields of --json.";
 
 pub(crate) fn shrink(
@@ -61,7 +63,9 @@ pub(crate) fn shrink(
         console.print_title(&format_heading(&name, &plan, &origin, is_shrunk))?;
     }
     let start = (console.clock)();
-    let shrunk = shrink_with_progress(subject, &plan, &origin, ShrinkLimits::FULL, console, limits);
+    // The last quarter is for measuring, which is impossible once the bug is fixed.
+    let share = limits.with_quarters(3, console);
+    let shrunk = shrink_with_progress(subject, &plan, &origin, ShrinkLimits::FULL, console, share);
     let outcome = shrunk.map_err(|error| match error {
         ShrinkError::Plan(error) => error.into(),
         ShrinkError::Nothing(ending) => CliError::Usage(format!(
@@ -97,9 +101,15 @@ pub(crate) fn shrink(
     }
     console.flush()?;
     console.eprint_line(&format!("repro written to {path}"));
+    secrets::note_stored(&repro.plan, console);
     let (stop, handler_timeout) = (&limits.stop_condition(console), limits.handler_timeout);
-    Measurement { earlier_runs: shrunk.runs, stop, handler_timeout, exit: Exit::Fine }
-        .add_to_file(subject, (&path, repro), None, console)?;
+    Measurement {
+        earlier_runs: shrunk.runs.max(EARLIER_RUNS_MIN),
+        stop,
+        handler_timeout,
+        exit: Exit::Fine,
+    }
+    .add_to_file(subject, (&path, repro), None, console)?;
     Ok(if (console.interrupted)() { Exit::Interrupted } else { Exit::Fine })
 }
 

@@ -5,20 +5,25 @@ use crate::host::console::{Console, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::limits::job_count;
 use crate::ops::measuring::{format_measure_command, store_measurement};
-use crate::ops::{inputs, lost_checks, repro_file, scenario_edits};
+use crate::ops::{exec_repro, inputs, lost_checks, repro_file, scenario_edits, secrets};
 use crate::options::{LimitArgs, heading};
 use crate::output::formatting::{format_count, shell_quote_path};
 use serde_json::{Value, json};
+use squall_config::programs::RecordedHost;
 use squall_engine::subject::Subject;
 use squall_explore::repro::{FailureRate, Origin, StoredRepro, update_checksums};
 use squall_explore::verify::{self, FailedRun, Verdict, Verification};
 use squall_explore::{Executor, WorkerPool, files};
+use squall_replay::SweepListing;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
 /// The cap on `--jobs`. With more parallel runs, most of the results would be discarded.
 const JOBS_MAX: usize = 64;
+/// How many variants run if they can show only that the failure remains, and not that it is fixed.
+const RUNS_WITHOUT_CHECK: u32 = 8;
+const DEFAULT_TIME_LIMIT: &str = "10m";
 const ARCHIVE_NOTE: &str =
     "using the packed programs; for your own build, extract repro.json with tar and verify that";
 
@@ -33,10 +38,9 @@ pub(crate) struct VerifyArgs {
     /// runs one variant at a time.
     #[arg(long, conflicts_with = "out", help_heading = heading::ANALYSIS)]
     measure: bool,
-    /// Stop starting the variants of a repro after this long.
-    #[arg(long = "for", value_name = "TIME", default_value = "10m")]
-    #[arg(help_heading = heading::EXECUTION)]
-    time_limit: String,
+    /// Start no run after this long; by default 10m for each repro.
+    #[arg(long = "for", value_name = "TIME", help_heading = heading::EXECUTION)]
+    time_limit: Option<String>,
     /// The most runs in parallel; by default one per core. Does not affect the result.
     #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
     jobs: Option<usize>,
@@ -64,7 +68,8 @@ pub(crate) fn verify(
     options: &VerifyArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    let time_limit = inputs::parse_duration("--for", &options.time_limit)?;
+    let time_limit = options.time_limit.as_deref().unwrap_or(DEFAULT_TIME_LIMIT);
+    let (time_limit, start) = (inputs::parse_duration("--for", time_limit)?, (console.clock)());
     let (timeout, jobs) = (options.limit.parse_handler_timeout()?, job_count(options.jobs)?);
     let mut paths = Vec::new();
     for path in &options.paths {
@@ -77,7 +82,7 @@ pub(crate) fn verify(
     // An invalid file is reported before anything runs.
     paths.iter().try_for_each(|path| read_failure(catalogue, path).map(drop))?;
     let mut exit = Exit::Fine;
-    for path in &paths {
+    for (index, path) in paths.iter().enumerate() {
         let (subject, mut repro) = read_failure(catalogue, path)?;
         if !options.json {
             let signature = repro.signature.as_deref().unwrap_or_default();
@@ -87,6 +92,7 @@ pub(crate) fn verify(
         let recorded = repro.origin.clone();
         if packed.is_none() && !options.measure {
             scenario_edits::apply(catalogue, subject, &mut repro, console);
+            repro = exec_repro::follow_cargo_rename(&repro).unwrap_or(repro);
         }
         let before_edits = (repro.origin.text != recorded.text).then_some(recorded);
         for note in repro.notes.iter().map(String::as_str).chain(packed) {
@@ -94,10 +100,12 @@ pub(crate) fn verify(
             console.eprint_line(&repro_file::escape_newlines(&line));
         }
         let (clock, interrupted) = (console.clock, console.interrupted);
-        let deadline = clock().saturating_add(time_limit);
+        let share = time_limit.saturating_sub(clock() - start) / (paths.len() - index) as u32;
+        let share = if options.time_limit.is_some() { share } else { time_limit };
+        let [halfway, deadline] = [share / 2, share].map(|time| clock().saturating_add(time));
         let stop = &|| interrupted() || clock() >= deadline;
         let executor = Executor::new(subject, clock, create_hang_watchdog(timeout));
-        let mut case = Case { path, repro, before_edits, options, executor, stop };
+        let mut case = Case { path, repro, before_edits, options, executor, stop, halfway };
         exit = exit.max_severity(if options.measure {
             case.measure(console)?
         } else {
@@ -128,15 +136,38 @@ fn list_repros(dir: &str) -> Result<Vec<String>, CliError> {
     if paths.is_empty() {
         return Err(CliError::Usage(format!("{dir} contains no repro")));
     }
+    let sweep = SweepListing::read(Path::new(dir)).ok();
+    for path in &mut paths {
+        *path = find_shrunk(path, sweep.as_ref()).unwrap_or(path.clone());
+    }
     paths.sort();
+    paths.dedup();
     Ok(paths)
+}
+
+/// Returns the result of shrinking a repro in the browser or with `squall shrink`, unless only the
+/// original has a failure rate.
+fn find_shrunk(path: &str, sweep: Option<&SweepListing>) -> Option<String> {
+    let read = |path: &str| StoredRepro::parse(&files::read(Path::new(path)).ok()?).ok();
+    let original = read(path)?;
+    let (small_path, is_listed) = match sweep.and_then(|it| it.find_shrunk(Path::new(path))) {
+        Some(listed) => (listed.to_str()?.to_string(), true),
+        None => (format!("{}-small.json", repro_file::stem(path)?), false),
+    };
+    let small = read(&small_path).filter(|it| is_listed || it.origin == original.origin)?;
+    let loses_rate = small.variants.is_none() && original.variants.is_some();
+    (small.signature == original.signature && !loses_rate).then_some(small_path)
 }
 
 fn read_failure<'a>(
     catalogue: &'a Catalogue,
     path: &str,
 ) -> Result<(&'a dyn Subject, StoredRepro), CliError> {
-    let (subject, repro) = repro_file::read(catalogue, path)?;
+    let (subject, mut repro) = repro_file::read(catalogue, path)?;
+    // Release 0.1.4 took a rate from the one run of `squall exec --seed N`.
+    if exec_repro::command_of(&repro).is_some() && repro.plan.seed > 0 {
+        repro.variants.take_if(|rate| rate.runs == 1);
+    }
     if repro.signature.is_none() {
         return Err(CliError::Usage(format!("{path} records no failure to verify")));
     }
@@ -152,6 +183,8 @@ struct Case<'a> {
     options: &'a VerifyArgs,
     executor: Executor<'a>,
     stop: &'a dyn Fn() -> bool,
+    /// The time on the console's clock until which the failing binary may run.
+    halfway: Duration,
 }
 
 impl Case<'_> {
@@ -168,6 +201,12 @@ impl Case<'_> {
         console.show_progress("measuring variants");
         verify::measure(executor, repro, &failure, u64::MAX, self.stop);
         console.show_progress("");
+        if exec_repro::command_of(repro).is_some() {
+            let variables = exec_repro::checksum_variables(&repro.plan, console);
+            RecordedHost::edit(&mut repro.repro.plan.config, |host| {
+                host.exec.get_or_insert_default().variables = variables;
+            });
+        }
         let (exit, label, sentence) = if let Some(rate) = &repro.variants {
             store_measurement(path, repro)?;
             (Exit::Fine, console.paint.success("MEASURED"), rate.to_string())
@@ -195,22 +234,48 @@ impl Case<'_> {
         Ok(exit)
     }
 
+    /// Runs the binary that `squall exec` has kept, if the repro lacks a good rate or variables
+    /// have changed. Returns why passing runs would prove nothing.
+    fn check_failing_binary(&mut self, console: &mut Console<'_>) -> Option<String> {
+        let Case { path, repro, executor, halfway, .. } = self;
+        exec_repro::command_of(repro).filter(|_| !repro_file::is_archive(path))?;
+        let changed = exec_repro::changed_variables(&repro.plan, console);
+        if changed.is_empty() && !verify::needs_measuring(repro)
+            || repro.has_symptom_of(&executor.run_without_history(repro.plan.clone(), None).ok()?)
+        {
+            return None;
+        }
+        console.show_progress("running the binary that failed");
+        let stop = &|| (console.interrupted)() || (console.clock)() >= *halfway;
+        let Some((mut failing, run)) = exec_repro::rerun_failing_binary(executor, repro, stop)
+        else {
+            let reason = "the failure has not been seen with today's values of these variables";
+            return changed.first().map(|_| format!("{reason}: {}", changed.join(", ")));
+        };
+        verify::measure(executor, &mut failing, &run, u64::MAX, stop);
+        repro.variants = failing.variants;
+        None
+    }
+
     fn verify(
         &mut self,
         jobs: usize,
         handler_timeout: Duration,
         console: &mut Console<'_>,
     ) -> Result<Exit, CliError> {
+        let lost = lost_checks::find(&mut self.executor, &self.repro);
+        let lost = lost.or_else(|| self.check_failing_binary(console));
+        let jobs = if lost.is_some() { 1 } else { jobs };
         let watchdogs = (0..jobs).map(|_| create_hang_watchdog(handler_timeout)).collect();
         let pool = WorkerPool::new(self.executor.subject(), console.clock, watchdogs);
         let result = verify::verify(&mut self.executor, &pool, &self.repro, &mut |runs| {
             console.show_progress(&format_count(runs.into(), "variant"));
-            (self.stop)()
+            (self.stop)() || lost.is_some() && runs >= RUNS_WITHOUT_CHECK
         });
         console.show_progress("");
         let mut result = result?;
         if result.failure.is_none()
-            && let Some(reason) = lost_checks::find(&mut self.executor, &self.repro)
+            && let Some(reason) = lost
         {
             result.verdict = Verdict::Vacuous(reason);
         } else if let (Verdict::Fixed, Some(recorded)) = (&result.verdict, &self.before_edits)
@@ -220,6 +285,9 @@ impl Case<'_> {
             result.verdict = Verdict::Vacuous(reason);
         }
         let file = result.failure.as_ref().map(|failure| self.save(failure)).transpose()?;
+        if file.as_ref().is_some_and(|file| file != self.path) {
+            secrets::note_stored(&self.repro.plan, console);
+        }
         self.print_result(&result, file.as_deref(), console)
     }
 
@@ -269,6 +337,12 @@ impl Case<'_> {
             Verdict::Undecided(_) => unknown("undecided"),
         };
         let symptom = result.failure.as_ref().and_then(|failure| failure.run.symptom());
+        let mut sentence = result.describe();
+        if result.verdict == Verdict::Fixed
+            && lost_checks::covers_only_exit_code(self.executor.subject(), &self.repro)
+        {
+            sentence += "; this covers only the exit code, not which tests ran";
+        }
         let flags = self.options.limit.format_flags();
         let again =
             file.map(|it| format!("{} run {}{flags}", console.program, shell_quote_path(it)));
@@ -278,7 +352,7 @@ impl Case<'_> {
                 "kind": "verify",
                 "repro": self.path,
                 "verdict": name,
-                "sentence": result.describe(),
+                "sentence": sentence,
                 "runs": result.runs,
                 "passed": result.passed,
                 "before": result.before,
@@ -292,7 +366,7 @@ impl Case<'_> {
             console.print_line(&object.to_string())?;
             return Ok(exit);
         }
-        console.print_line(&format!("{label}: {}", result.describe()))?;
+        console.print_line(&format!("{label}: {sentence}"))?;
         if let Some((symptom, again)) = symptom.zip(again) {
             console.print_line(&format!("  {symptom}"))?;
             let run = result.failure.as_ref().map(|failure| &failure.run);
@@ -319,7 +393,7 @@ impl Case<'_> {
     }
 
     fn note_time_limit(&self, console: &mut Console<'_>) -> Result<(), CliError> {
-        let limit = &self.options.time_limit;
+        let limit = self.options.time_limit.as_deref().unwrap_or(DEFAULT_TIME_LIMIT);
         console.print_line(&format!("  to run more variants, pass a --for longer than {limit}"))
     }
 

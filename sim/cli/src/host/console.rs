@@ -311,7 +311,8 @@ pub(crate) fn with_process_console(f: impl FnOnce(&mut Console<'_>) -> u8) -> u8
         // Leave stderr unlocked, because the watchdog thread also writes to it.
         err: &mut &stderr,
         out_is_terminal,
-        err_is_terminal,
+        err_is_terminal: err_is_terminal
+            || std::env::var_os(squall_replay::PROGRESS_VARIABLE).is_some(),
         no_color: std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty()),
         program: program_invocation(),
         clock: &|| started.elapsed(),

@@ -59,7 +59,7 @@ pub(crate) fn find_delays_with_progress(
     console: &mut Console<'_>,
     limits: SearchLimits,
 ) -> Option<NeededDelays> {
-    let stop = limits.with_half_remaining_time(console).stop_condition(console);
+    let stop = limits.with_quarters(2, console).stop_condition(console);
     let mut options = Options::from(Scope::Whole);
     options.stop = &stop;
     let mut executor = limits.executor(subject, console);

@@ -37,11 +37,11 @@ impl SearchLimits {
         Ok(SearchLimits { handler_timeout, deadline, jobs })
     }
 
-    /// Returns a copy whose deadline is halfway between now and the current deadline.
-    pub(super) fn with_half_remaining_time(self, console: &Console<'_>) -> SearchLimits {
+    /// Returns a copy with this many quarters of the remaining time.
+    pub(crate) fn with_quarters(self, quarters: u32, console: &Console<'_>) -> SearchLimits {
         let now = (console.clock)();
         SearchLimits {
-            deadline: self.deadline.map(|end| now + end.saturating_sub(now) / 2),
+            deadline: self.deadline.map(|end| now + end.saturating_sub(now) / 4 * quarters),
             ..self
         }
     }

@@ -4,6 +4,7 @@ use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::{inputs, repro_file};
 use crate::output::formatting::shell_quote_path;
+use squall_config::programs::RecordedHost;
 use squall_engine::subject::Subject;
 use squall_explore::repro::StoredRepro;
 use squall_explore::watchdog::{Watchdog, cleanup, print_before_exit};
@@ -64,11 +65,17 @@ impl Measurement<'_> {
     }
 }
 
-/// Updates only `cause` and `variants` in the file, since loading the repro may rewrite its paths.
+/// Updates only the measurement in the file, since loading the repro may rewrite its paths.
 pub(crate) fn store_measurement(path: &str, measured: &StoredRepro) -> Result<(), CliError> {
     let mut stored = StoredRepro::parse(&inputs::read_file_with_hint(path)?)
         .map_err(|error| CliError::Usage(error.format_with_file(path)))?;
     (stored.cause, stored.variants) = (measured.cause.clone(), measured.variants.clone());
+    stored.exercised.clone_from(&measured.exercised);
+    if let Some(record) = RecordedHost::of(&measured.plan.config).exec {
+        RecordedHost::edit(&mut stored.repro.plan.config, |host| {
+            host.exec.get_or_insert_default().variables = record.variables;
+        });
+    }
     repro_file::write(path, &stored)
 }
 

@@ -24,7 +24,7 @@ pub(crate) fn shrink_for_analysis(
     if limits.stop_condition(console)() {
         return Ok(None);
     }
-    let limits = limits.with_half_remaining_time(console);
+    let limits = limits.with_quarters(2, console);
     match shrink_with_progress(subject, plan, origin, ShrinkLimits::SHORT, console, limits) {
         Ok(shrunk) => Ok(Some(shrunk)),
         Err(ShrinkError::Nothing(_)) => Ok(None),

@@ -79,7 +79,9 @@ impl Harness {
                 let has_no_tests = output.contains("testing: warning: no tests to run");
                 output.contains(&format!("--- PASS: {name}")) && !has_no_tests
             }
-            Harness::Rust => !output.contains("test result: ok. 0 passed;"),
+            Harness::Rust => {
+                output.contains("test result: ok.") && !output.contains("result: ok. 0 passed;")
+            }
         }
     }
 
@@ -104,8 +106,13 @@ impl Harness {
     }
 }
 
-/// Returns the innermost tests and subtests that Go's output reports as failed.
-pub(crate) fn failed_go_tests(output: &str) -> Vec<&str> {
+/// Returns the innermost tests and subtests that the output of a test binary reports as failed.
+pub(crate) fn failed_tests(output: &str) -> Vec<&str> {
+    if let Some((_, end)) = output.rsplit_once("\nfailures:\n")
+        && let Some((list, _)) = end.split_once("\n\ntest result: FAILED.")
+    {
+        return list.lines().map(str::trim).collect();
+    }
     let mut names: Vec<&str> = Vec::new();
     for line in output.lines() {
         // `-test.v=test2json` marks the lines of the harness with this control character.
@@ -117,7 +124,7 @@ pub(crate) fn failed_go_tests(output: &str) -> Vec<&str> {
     names.iter().copied().filter(|name| !is_parent(name)).collect()
 }
 
-/// Makes a Go test write its profiles and its log to `/srv`. Returns each file's name there, and
+/// Makes a Go test write its profiles, artifacts and log to `/srv`. Returns each name there, and
 /// its path on the host.
 pub(crate) fn redirect_go_outputs(command: &mut Vec<String>) -> Vec<(PathBuf, PathBuf)> {
     let directory = PathBuf::from(take_go_flag(command, "outputdir").unwrap_or_default());
@@ -129,6 +136,13 @@ pub(crate) fn redirect_go_outputs(command: &mut Vec<String>) -> Vec<(PathBuf, Pa
             command.insert(1, format!("-test.{name}=/srv/{name}"));
             outputs.push((name.into(), directory.join(path)));
         }
+    }
+    let is_enabled = |word: &String| {
+        matches!(word.trim_start_matches('-'), "test.artifacts" | "test.artifacts=true")
+    };
+    if command.iter().any(is_enabled) {
+        command.insert(1, "-test.outputdir=/srv".to_string());
+        outputs.push(("_artifacts".into(), directory.join("_artifacts")));
     }
     outputs
 }

@@ -127,6 +127,11 @@ pub fn translate(
         let (nodes, is_built) = (service.replicas, service.build.is_some());
         kinds.push(Kind { name, nodes, is_built, port, needs: launch.needs });
     }
+    if !remarks.from_host.is_empty() {
+        let names = remarks.from_host.iter().map(|name| scenario.with_text(name)).collect();
+        let list = scenario.with(Value::List(names));
+        overlay(&mut scenario, list.under("from_host").under("config"));
+    }
     if let Some(overrides) = overrides {
         apply_overrides(&mut scenario, overrides)?;
     }

@@ -204,8 +204,9 @@ fn read_environment(
         let path = long.take_text("path")?.ok_or_else(|| at.error("`env_file` has no `path`"))?;
         let is_required = long.take("required").map_or(Ok(true), |node| node.boolean())?;
         long.finish(&mut project.remarks);
-        let path = project.dir.join(path);
+        let (path, name) = (project.dir.join(&path), path);
         if path.is_file() {
+            project.remarks.from_host.insert(name);
             let scope = project.variables.with_fallbacks(&environment);
             environment.extend(scope.read_env_file(&path, &mut project.remarks)?);
         } else if is_required {

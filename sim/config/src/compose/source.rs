@@ -1,6 +1,7 @@
 //! Reads input files, and describes positions and problems in them.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::fs;
 use std::path::Path;
@@ -70,6 +71,8 @@ pub struct Remarks {
     pub notes: Vec<(Location, String)>,
     /// The variables whose values come from the shell.
     pub shell_variables: Vec<(Location, String)>,
+    /// The value of `config.from_host`.
+    pub from_host: BTreeSet<String>,
 }
 
 impl Remarks {

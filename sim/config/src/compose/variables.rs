@@ -60,6 +60,10 @@ impl<'a> Variables<'a> {
             remarks.shell_variables.push((at.clone(), name.to_string()));
         }
         let value = from_shell.or_else(|| self.from_files.get(name).cloned());
+        // Compose's own variables select and name the services.
+        if value.is_some() && !name.starts_with("COMPOSE_") {
+            remarks.from_host.insert(name.to_string());
+        }
         self.expansion.add(value.as_ref().map_or(0, String::len), "variables", at)?;
         Ok(value)
     }

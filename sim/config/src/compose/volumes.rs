@@ -225,6 +225,9 @@ fn read_config(
     let definition = root.get(key).and_then(|section| section.get(&name));
     let definition = definition.ok_or_else(|| at.error(format!("`{key}` defines no `{name}`")))?;
     let source = if let Some(file) = definition.get("file") {
+        if key == "secrets" {
+            project.remarks.from_host.insert(file.text()?.to_string());
+        }
         Source::Host(file.text()?.to_string())
     } else if let Some(content) = definition.get("content") {
         Source::Text(content.text()?.to_string())

@@ -23,7 +23,7 @@ pub use need::{Need, Needs, declared_needs};
 pub use operations::{Argument, Declaration, Declarations, declared_operations};
 pub use program::{Program, Shutdown};
 pub use ready::Ready;
-pub use recorded_host::RecordedHost;
+pub use recorded_host::{ExecRecord, RecordedHost};
 pub use template::{expand, is_name};
 pub use workload::Workload;
 
@@ -97,6 +97,10 @@ pub struct Config {
     /// Marks the scenario as slow to run. The scenario selector `all` skips slow scenarios.
     #[serde(skip_serializing_if = "is_default")]
     pub slow: bool,
+    /// The variables and files of the host whose contents are in this scenario. squall names them
+    /// when it writes a repro or a trace.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub from_host: Vec<String>,
     /// The program settings for each kind of node. If `cluster.nodes` is a number, the only kind is
     /// `node`.
     pub programs: BTreeMap<String, Program>,

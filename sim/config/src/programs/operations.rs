@@ -13,7 +13,7 @@ const MAX_SIZE: u64 = 16_000_000;
 pub type Declarations = BTreeMap<String, Declaration>;
 
 /// An operation that clients invoke. `{NAME}` in its request is an argument.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Declaration {
     /// The arguments by name: `"key"`, `"unique"`, or a table with one of `range`, `choice`, `size`
@@ -59,7 +59,7 @@ pub struct Declaration {
 }
 
 /// The type of an argument.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Argument {
     /// A random key name. `workload.keys` sets the number of keys.

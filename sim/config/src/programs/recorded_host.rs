@@ -23,9 +23,27 @@ pub struct RecordedHost {
     /// The runtime checks compiled into the programs. `squall verify` expects them in later builds.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub detectors: Vec<String>,
-    /// The Go test or subtest that failed under `squall exec`, for `squall verify`.
+    /// The test or subtest that failed under `squall exec`, for `squall verify`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_test: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exec: Option<ExecRecord>,
+}
+
+/// What `squall verify` needs to know of a failure under `squall exec`.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ExecRecord {
+    /// The path of a copy of the binary that failed.
+    pub failing_binary: Option<String>,
+    /// The exit code, or `None` if the command did not end.
+    pub exit_code: Option<u8>,
+    /// A checksum of each inherited variable. It has only one byte, because values can be secret.
+    pub variables: BTreeMap<String, u8>,
+    /// The outputs that have JUnit reports, as paths below the node's kept files.
+    pub reports: Vec<String>,
+    /// The tests of `reports` that failed.
+    pub tests: Vec<String>,
 }
 
 impl RecordedHost {
@@ -36,6 +54,12 @@ impl RecordedHost {
 
     pub fn of(config: &Value) -> RecordedHost {
         RecordedHost::find(config).unwrap_or_default()
+    }
+
+    pub fn edit(config: &mut Value, change: impl FnOnce(&mut RecordedHost)) {
+        let mut host = RecordedHost::of(config);
+        change(&mut host);
+        host.store_in(config);
     }
 
     pub fn store_in(&self, config: &mut Value) {

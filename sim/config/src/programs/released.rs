@@ -136,10 +136,18 @@ pub struct Ready {
     pub within: Option<NonZeroSpan>,
 }
 
+/// The keys of `[config]` that [`Config`] has no field for.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+struct Carried {
+    operations: super::Declarations,
+    from_host: Vec<String>,
+}
+
 impl Config {
     fn encode(mut file: super::Config) -> Config {
-        if !file.operations.is_empty() {
-            let has = serde_json::to_string(&file.operations).expect("all keys are strings");
+        let carried = Carried { operations: file.operations, from_host: file.from_host };
+        if carried != Carried::default() {
+            let has = serde_json::to_string(&carried).expect("all keys are strings");
             file.needs.insert(CARRIER.to_string(), Need { has, ..Need::default() });
         }
         let programs = file.programs.into_iter().map(|(kind, it)| (kind, Program::encode(it)));
@@ -167,9 +175,11 @@ impl Config {
     pub fn decode(&self) -> super::Config {
         let programs = self.programs.iter().map(|(kind, it)| (kind.clone(), it.clone().decode()));
         let mut needs = self.needs.clone();
-        let operations = needs.remove(CARRIER).and_then(|it| serde_json::from_str(&it.has).ok());
+        let carried = needs.remove(CARRIER).and_then(|it| serde_json::from_str(&it.has).ok());
+        let Carried { operations, from_host } = carried.unwrap_or_default();
         super::Config {
-            operations: operations.unwrap_or_default(),
+            operations,
+            from_host,
             operations_from: None,
             needs,
             slow: self.slow,

@@ -31,8 +31,9 @@ impl Config {
             // Neither: these do not affect a run.
             keep,
             slow,
+            from_host,
         } = &mut self;
-        (*keep, *slow) = (None, false);
+        (*keep, *slow, *from_host) = (None, false, Vec::new());
         for program in programs.values_mut() {
             // A test, and a node that only runs drivers or checks, belong to the test as a whole.
             let is_tester = program.test || !program.may_have_command();

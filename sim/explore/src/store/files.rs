@@ -1,5 +1,6 @@
 //! Helpers for reading and writing files, with readable error messages.
 
+use crate::exec::watchdog::cleanup;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -25,19 +26,40 @@ pub const BYTE_ORDER_MARK: char = '\u{feff}';
 /// Returns a message such as `cannot write PATH: no such directory` on failure. Any existing file
 /// is left unchanged.
 pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> Result<(), String> {
-    let temp = temp_path(path);
-    let written = fs::write(&temp, contents).and_then(|()| fs::rename(&temp, path));
-    written.map_err(|error| {
-        // Ignore errors, since the temporary file may never have been created.
-        let _ = fs::remove_file(&temp);
-        format_write_error(path, &error)
-    })
+    let temporary = Temporary::beside(path);
+    let written = fs::write(&temporary.path, contents);
+    written
+        .and_then(|()| fs::rename(&temporary.path, path))
+        .map_err(|error| format_write_error(path, &error))
 }
 
-/// Returns the temporary path to use while writing `path`.
-pub(crate) fn temp_path(path: &Path) -> PathBuf {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    path.with_file_name(format!(".{name}.{}.part", std::process::id()))
+/// A file that is removed when this is dropped, or when a signal or a hang ends the process.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Temporary {
+    pub path: PathBuf,
+    _cleanup: cleanup::Guard,
+}
+
+impl Temporary {
+    #[must_use]
+    pub fn new(path: PathBuf) -> Temporary {
+        Temporary { path: path.clone(), _cleanup: cleanup::defer(|| drop(fs::remove_file(path))) }
+    }
+
+    /// Returns the file to write and then rename to `path`.
+    #[must_use]
+    pub fn beside(path: &Path) -> Temporary {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        Temporary::new(path.with_file_name(format!(".{name}.{}.part", std::process::id())))
+    }
+}
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        // The file may have been renamed, or never created.
+        let _ = fs::remove_file(&self.path);
+    }
 }
 
 /// Formats the error message for a failed read of `path`.

@@ -3,7 +3,7 @@
 //!
 //! Invariant: the file is written atomically, through a temporary file in the same directory.
 
-use crate::store::files::{format_write_error, temp_path};
+use crate::store::files::{Temporary, format_write_error};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::Serialize;
@@ -52,7 +52,7 @@ enum ExtendedLine<'a> {
 #[derive(Debug)]
 pub struct TraceFile {
     path: PathBuf,
-    partial_path: PathBuf,
+    partial: Temporary,
     encoder: Option<GzEncoder<BufWriter<File>>>,
     recorder: Recorder,
     write_error: Option<io::Error>,
@@ -69,11 +69,11 @@ impl TraceFile {
         if path.is_dir() {
             return Err(to_error(&io::ErrorKind::IsADirectory.into()));
         }
-        let partial_path = temp_path(&path);
-        let file = File::create(&partial_path).map_err(|error| to_error(&error))?;
+        let partial = Temporary::beside(&path);
+        let file = File::create(&partial.path).map_err(|error| to_error(&error))?;
         let encoder = Some(GzEncoder::new(BufWriter::new(file), Compression::fast()));
         let recorder = Recorder::new(usize::MAX);
-        let mut trace = TraceFile { path, partial_path, encoder, recorder, write_error: None };
+        let mut trace = TraceFile { path, partial, encoder, recorder, write_error: None };
         trace.write(&ExtendedLine::Header { header: &Header::new(plan, kinds), has_classes: true });
         Ok(trace)
     }
@@ -98,7 +98,7 @@ impl TraceFile {
         if let Some(encoder) = self.encoder.take() {
             encoder.finish()?.into_inner()?.sync_all()?;
         }
-        fs::rename(&self.partial_path, &self.path)
+        fs::rename(&self.partial.path, &self.path)
     }
 
     fn write(&mut self, line: &impl Serialize) {
@@ -121,13 +121,5 @@ impl Reader for TraceFile {
                 _ => self.write(&line),
             }
         }
-    }
-}
-
-impl Drop for TraceFile {
-    /// Removes the temporary file of an unfinished trace.
-    fn drop(&mut self) {
-        // Ignore the error: after `finish`, the temporary file no longer exists.
-        let _ = fs::remove_file(&self.partial_path);
     }
 }

@@ -6,6 +6,7 @@
 use super::summary::{SUMMARY_VERSION, Summary, SweepStatus};
 use super::validate;
 use crate::exec::threads::lock;
+use crate::store::files::Temporary;
 use crate::store::files::{BYTE_ORDER_MARK, describe_io_error};
 use crate::store::json::InvalidValue;
 use crate::store::repro::{Repro, ReproError, StoredRepro};
@@ -164,9 +165,10 @@ impl OutputDir {
     /// # Errors
     /// Returns an error if the file cannot be written or renamed.
     pub fn write(&self, name: &str, contents: &[u8]) -> Result<(), OutputDirError> {
-        let (temp_path, path) =
-            (self.file_path(&format!(".{name}{PARTIAL_EXTENSION}")), self.file_path(name));
-        let result = fs::write(&temp_path, contents).and_then(|()| fs::rename(&temp_path, &path));
+        let partial = Temporary::new(self.file_path(&format!(".{name}{PARTIAL_EXTENSION}")));
+        let path = self.file_path(name);
+        let result =
+            fs::write(&partial.path, contents).and_then(|()| fs::rename(&partial.path, &path));
         result.map_err(io_error_at(&path))
     }
 

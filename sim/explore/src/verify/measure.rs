@@ -2,6 +2,7 @@
 //!
 //! Budgets are in units of `Subject::cost`, so that they do not depend on the host.
 
+use super::exercised::list_exercised;
 use super::variants::{Evidence, Sample, Variants};
 use crate::repro::{FailureRate, Family, MEASURED_RUNS_MAX, StoredRepro};
 use crate::{Executor, FinishedRun};
@@ -88,14 +89,20 @@ pub fn measure(
     let variants = Variants::new(executor.subject(), repro);
     let Some(family) = select_family(executor, &variants, budget / 2, stop) else { return };
     let mut counts = Counts::new(family);
+    let mut exercised = list_exercised(executor.subject(), repro, failure);
     let extended = if has_programs { (budget / 2).saturating_mul(5) } else { budget / 2 };
     while counts.failing < ESTIMATION_FAILURES
         && counts.runs < MEASURED_RUNS_MAX
         && counts.cost < if counts.failing < USEFUL_FAILURES { extended } else { budget / 2 }
         && !stop()
     {
-        run_next(executor, &variants, Sample::Estimation, &mut counts);
+        let evidence = run_next(executor, &variants, Sample::Estimation, &mut counts);
+        if let Evidence::SameFailure(run) = evidence {
+            let parts = list_exercised(executor.subject(), repro, &run);
+            exercised.retain(|part| parts.contains(part));
+        }
     }
+    repro.exercised = exercised;
     repro.variants = FailureRate::new(family, counts.failing, counts.runs);
 }
 
@@ -115,9 +122,12 @@ fn select_family(
     let mut all: Vec<Counts> = variants.families.iter().copied().map(Counts::new).collect();
     // Split the budget by family, since one run of a fresh plan could otherwise use all of it.
     let share = budget / all.len() as u64;
+    let has_programs = executor.subject().starts_programs();
     while !stop() && all.iter().all(|counts| counts.failing < SELECTION_FAILURES) {
         let open = all.iter_mut().filter(|it| it.cost < share && it.runs < SELECTION_RUNS_MAX);
-        let Some(counts) = open.min_by_key(|counts| counts.cost) else { break };
+        // Runs of real programs are slow, so stay with a family whose variants have all failed.
+        let is_promising = |it: &Counts| has_programs && it.runs > 0 && it.failing == it.runs;
+        let Some(counts) = open.min_by_key(|it| (!is_promising(it), it.cost)) else { break };
         run_next(executor, variants, Sample::Selection, counts);
     }
     let failed = all.iter().filter(|counts| counts.failing > 0);

@@ -3,6 +3,7 @@
 //! Invariant: the order of the variants and the number that a fix needs do not depend on the host.
 //! A time limit can end the sequence early, but the verdict is then never [`Verdict::Fixed`].
 
+mod exercised;
 mod measure;
 mod variants;
 
@@ -10,7 +11,9 @@ pub(crate) use measure::recheck;
 pub use measure::{Recheck, measure, needs_measuring};
 
 use crate::repro::{FailureRate, Family, StoredRepro};
+use crate::repro_test::ReproReruns;
 use crate::{Coverage, Executor, FinishedRun, WorkerPool};
+use exercised::list_exercised;
 use squall_engine::plan::Plan;
 use squall_engine::subject::PlanError;
 use variants::{Evidence, Sample, Variants};
@@ -127,14 +130,18 @@ pub fn verify(
     let variants = Variants::new(executor.subject(), repro);
     let mut state = Verifier::new(&variants, repro, affordable_rounds(executor, &variants));
     let run = executor.run_without_history(repro.plan.clone(), None)?;
-    let reruns = executor.rerun_changed_repro(repro, &run.report.outcome, &mut |_| {})?;
+    let mut reruns = ReproReruns::default();
+    let is_stopped = stop(0);
+    if !is_stopped {
+        reruns = executor.rerun_changed_repro(repro, &run.report.outcome, &mut |_| {})?;
+    }
     for run in std::iter::once(run).chain(reruns.delayed_failure) {
         state.record(Family::Reseeded, false, Ok(run));
     }
     if let Some(run) = reruns.original {
         state.record(Family::Fresh, false, Ok(run));
     }
-    while !state.is_complete() && !stop(state.runs) {
+    while !is_stopped && !state.is_complete() && !stop(state.runs) {
         let batch = (state.runs..).take(pool.threads()).map(|index| state.variant_at(index));
         let plan = |(family, number)| (family, variants.plan(family, Sample::Verification, number));
         let batch: Vec<(Family, Result<Plan, PlanError>)> = batch.map(plan).collect();
@@ -194,6 +201,8 @@ struct Verifier<'a> {
     /// Explains the most recent vacuous run among the measured family's variants.
     vacuity: String,
     fresh_coverage: Coverage,
+    /// The entries of `StoredRepro::exercised` that no run has had yet.
+    unexercised: Vec<String>,
 }
 
 impl<'a> Verifier<'a> {
@@ -213,6 +222,7 @@ impl<'a> Verifier<'a> {
             undecided: None,
             vacuity: String::new(),
             fresh_coverage: variants.empty_coverage(),
+            unexercised: repro.exercised.clone(),
         }
     }
 
@@ -239,6 +249,12 @@ impl<'a> Verifier<'a> {
         self.runs += u32::from(is_variant);
         if let (Family::Fresh, Ok(run)) = (family, &run) {
             self.fresh_coverage.add_run(run);
+        }
+        if let Ok(run) = &run
+            && !self.unexercised.is_empty()
+        {
+            let parts = list_exercised(self.variants.subject, self.variants.repro, run);
+            self.unexercised.retain(|part| !parts.contains(part));
         }
         let is_measured = is_variant && self.before.as_ref().is_some_and(|it| it.family == family);
         let is_shrunk = self.variants.is_shrunk(family);
@@ -273,6 +289,8 @@ impl<'a> Verifier<'a> {
             Verdict::Vacuous(gap.message())
         } else if self.passed < self.required_passes {
             Verdict::Vacuous(self.vacuity.clone())
+        } else if let Some(part) = self.unexercised.first() {
+            Verdict::Vacuous(format!("the failing runs tested `{part}`, and these do not"))
         } else {
             Verdict::Fixed
         }

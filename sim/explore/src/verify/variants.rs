@@ -37,8 +37,8 @@ pub(super) enum Evidence {
 }
 
 pub(super) struct Variants<'a> {
-    subject: &'a dyn Subject,
-    repro: &'a StoredRepro,
+    pub(super) subject: &'a dyn Subject,
+    pub(super) repro: &'a StoredRepro,
     is_shrunk: bool,
     /// The plan from which reseeded and moved variants are made.
     base: Plan,

@@ -1,7 +1,11 @@
 //! Finds the runtime checks that are compiled into programs, such as a race detector. A later build
 //! without such a check can pass although it still has the bug.
 
+use crate::config::Program;
+use crate::image;
 use crate::project;
+use serde::Deserialize;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -42,4 +46,16 @@ fn scan(file: PathBuf) -> String {
         }
     }
     lines
+}
+
+/// Describes the health checks that come from images, and so are not in the plan.
+pub(super) fn find_health_checks(config: &Value) -> Vec<String> {
+    let programs = BTreeMap::<String, Program>::deserialize(&config["programs"]);
+    let describe = |(kind, program): (String, Program)| {
+        let own = program.ready.as_ref().and_then(|ready| ready.command.clone());
+        let words =
+            image::complete(program).ready?.command.filter(|it| Some(it) != own.as_ref())?;
+        Some(format!("the health check `{}` of `{kind}`", words.join(" ")))
+    };
+    programs.into_iter().flatten().filter_map(describe).collect()
 }

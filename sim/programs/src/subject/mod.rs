@@ -43,7 +43,8 @@ const STARTUP_EVENTS: u64 = 400;
 /// is simulated in Rust.
 const EVENT_COST: u64 = 25;
 /// The keys of `[config]` that apply to the whole run. A restart fault cannot override them.
-const RUN_KEYS: [&str; 9] = [
+const RUN_KEYS: [&str; 10] = [
+    "from_host",
     "needs",
     "slow",
     "start",

@@ -60,7 +60,8 @@ pub(super) fn record_host(config: &mut Value, on_path: Vec<String>) {
         && replace_directory(&spelled_out, &directory, "") != spelled_out;
     let files =
         config[PlanKey::Checksums.name()].as_object().into_iter().flat_map(|table| table.keys());
-    let detectors = files.flat_map(|path| detectors::find(path)).collect();
+    let detectors = files.flat_map(|path| detectors::find(path));
+    let detectors = detectors.chain(detectors::find_health_checks(config)).collect();
     let host = RecordedHost {
         architecture: (ARCH != DEFAULT_ARCHITECTURE).then(|| ARCH.to_string()),
         facts: current_facts(config),
@@ -68,7 +69,7 @@ pub(super) fn record_host(config: &mut Value, on_path: Vec<String>) {
         directory: is_named.then_some(directory),
         on_path,
         detectors,
-        failed_test: RecordedHost::of(config).failed_test,
+        ..RecordedHost::of(config)
     };
     host.store_in(config);
 }

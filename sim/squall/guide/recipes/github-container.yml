@@ -11,4 +11,5 @@ jobs:
           --cap-drop=ALL --security-opt=no-new-privileges --security-opt=seccomp=unconfined
           --security-opt=apparmor=unconfined --security-opt=systempaths=unconfined
           "${{ vars.SQUALL_IMAGE }}" squall sweep shop.toml --for 10m
+      # Repros and traces contain the scenario's variables and secrets.
       - { if: failure(), uses: actions/upload-artifact@v4, with: { path: squall-out } }

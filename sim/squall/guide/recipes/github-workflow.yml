@@ -24,6 +24,7 @@ jobs:
         run: >
           squall sweep shop.toml --for 30m
           --set config.programs.orders.environment.RETRY_BUG=false
+      # Repros and traces contain the scenario's variables and secrets.
       - if: failure()
         uses: actions/upload-artifact@v4
         with: { path: squall-out }

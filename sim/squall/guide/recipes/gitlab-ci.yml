@@ -3,4 +3,5 @@
 sweep:
   image: $SQUALL_IMAGE
   script: [squall sweep shop.toml --for 10m]
+  # Repros and traces contain the scenario's variables and secrets.
   artifacts: { when: always, paths: [squall-out], reports: { junit: squall-out/junit.xml } }

@@ -17,6 +17,9 @@ tests![
     rust_tests_continue_after_a_crash_and_a_hang,
     repro_can_be_packed_and_its_fix_verified,
     renamed_test_is_not_fixed,
+    verify_measures_the_kept_binary_and_follows_cargo,
+    changed_variable_is_no_fix,
+    test_that_a_junit_report_lists_as_skipped_is_not_fixed,
     replay_has_the_same_date_and_size_of_environment,
     bad_options_are_one_error,
 ];
@@ -150,7 +153,7 @@ fn repro_can_be_packed_and_its_fix_verified() {
     let archive = project.squall(0, &["pack", found.repro()]).out;
     let archive = archive.split_whitespace().rfind(|word| word.ends_with(".tgz")).unwrap();
     fs::write(project.0.join("fixed"), "").unwrap();
-    project.squall(0, &["verify", found.repro()]);
+    project.squall(0, &["verify", found.repro()]).assert_has("covers only the exit code");
     project.squall(1, &["run", archive]);
 }
 
@@ -164,10 +167,58 @@ fn renamed_test_is_not_fixed() {
     };
     build("fn old() { std::process::exit(3) }");
     let found = project.squall(3, &["exec", "--no-stalls", "--seeds=4", "./it"]);
-    found.assert_has("run this before it: ");
     build("fn new() { std::process::exit(3) }");
     project.squall(4, &["verify", "--for=1ns", found.repro()]).assert_has("no longer exists");
     build("fn old() {}");
+    project.squall(4, &["verify", "--for=1ns", found.repro()]).assert_has("time ran out");
+}
+
+fn verify_measures_the_kept_binary_and_follows_cargo() {
+    let project = Project::new("kept");
+    let build = |name: &str, body: &str| {
+        fs::write(project.0.join("it.rs"), format!("#[test] fn sum() {{ {body} }}")).unwrap();
+        let mut rustc = Command::new("rustc");
+        rustc.current_dir(&project.0).args(["--test", "-Cstrip=debuginfo", "it.rs", "-o", name]);
+        assert!(rustc.status().unwrap().success());
+    };
+    build("it-000000000000000a", "panic!()");
+    let found = project.squall(101, &["exec", "--no-stalls", "--seed=7", "./it-000000000000000a"]);
+    assert!(
+        !fs::read_to_string(found.assert_has(", 1 failure").repro()).unwrap().contains("variants")
+    );
+    build("it-000000000000000b", "");
+    fs::remove_file(project.0.join("it-000000000000000a")).unwrap();
+    let verdict = project.squall(0, &["verify", found.repro()]);
+    assert!(!verdict.assert_has("100% did before").out.contains("exit code"), "{verdict:?}");
+}
+
+fn changed_variable_is_no_fix() {
+    let project = Project::new("variable");
+    let found = project
+        .squall(1, &["exec", "--no-stalls", "--seeds=6", "sh", "-c", "[ $TOKEN != hunter2 ]"]);
+    found.assert_has("6 of 6 runs");
+    let mut verify = Command::new(TRIAL);
+    verify.env("XDG_CACHE_HOME", project.0.with_file_name("cache")).env("TOKEN", "hunter3");
+    let result = verify.args(["verify", found.repro()]).output().unwrap();
+    let text = String::from_utf8(result.stdout).unwrap();
+    assert!(result.status.code() == Some(4) && text.contains("variables: TOKEN\n"), "{text}");
+}
+
+fn test_that_a_junit_report_lists_as_skipped_is_not_fixed() {
+    let project = Project::new("junit");
+    let set_result = |element: &str| {
+        let report =
+            format!("<testsuite><testcase classname='a' name='b'>{element}</testcase></testsuite>");
+        fs::write(project.0.join("result"), report).unwrap();
+    };
+    set_result("<failure/>");
+    let script = "cp result out.xml; ! grep -q failure result";
+    let found = project
+        .squall(1, &["exec", "--no-stalls", "--seeds=2", "--output=out.xml", "sh", "-c", script]);
+    found.assert_has("run this before it: ");
+    set_result("<skipped/>");
+    project.squall(4, &["verify", "--for=1ns", found.repro()]).assert_has("does not list a.b");
+    set_result("");
     project.squall(4, &["verify", "--for=1ns", found.repro()]).assert_has("time ran out");
 }
 

@@ -13,6 +13,8 @@ tests![
     payload_is_not_mistaken_for_a_control_packet,
     operation_before_a_fault_is_a_common_trait,
     shrinking_keeps_one_cause_in_one_group,
+    seed_with_two_failed_assertions_counts_once,
+    shared_files_have_no_secrets,
 ];
 
 /// A program that cannot restart in one of its modes.
@@ -120,6 +122,7 @@ fn sweep_lists_common_traits_and_reopens_every_failure() {
     check(&screen("lG<Enter>q"), &[&format!("Repro {0} of {0}", failed + 1)], &[]);
     check(&screen("lGs"), &["shrink: exit code 0"], &[]);
     check(&screen("lG"), &["-small.json", "crash db2"], &[]);
+    check(&project.squall(1, "verify squall-out"), &["-small.json"], &[]);
     check(&screen("b<Enter>"), &["▌ known"], &[]);
     check(&project.read("known.json"), &["stale"], &[]);
 
@@ -220,4 +223,51 @@ fn operation_before_a_fault_is_a_common_trait() {
     project.squall(1, "sweep s.toml --seeds 12 --jobs 1 --no-shrink");
     let order = "Write, then a crash fault: 7 of 7 failures, 0 of 5 passes";
     check(&project.squall(0, "replay squall-out"), &[order], &["Read", "operation:"]);
+}
+
+fn seed_with_two_failed_assertions_counts_once() {
+    let scenario = r#"
+        scenario = { protocol = 'programs', duration = '1s' }
+        cluster = { nodes = 1, clients = 0 }
+        config.programs.node.command = ['sh', '-c', """for id in a b; do sleep 0.1
+            echo '{brace}"antithesis_assert":{brace}"id":"'$id'","assert_type":"always",\
+            "hit":true,"must_hit":true,"condition":false}}' >>$ANTITHESIS_OUTPUT_DIR/sdk.jsonl
+            done; exec sleep 99"""]"#;
+    let project = Project::new("rates", scenario);
+    project.squall(1, "sweep s.toml --seeds 3 --jobs 1 --no-shrink");
+    check(
+        &project.squall(0, "replay squall-out"),
+        &["2 failure groups in 3 runs", "100.0%"],
+        &["50.0%"],
+    );
+}
+
+fn shared_files_have_no_secrets() {
+    let scenario = "
+        scenario = { protocol = 'programs', duration = '2s' }
+        cluster = { nodes = 1, clients = 0 }
+        config.from_host = ['TOKEN']
+        [config.programs.node]
+        command = ['sh', '-c', '[ $NEW ] || exec sleep 99; exit 1', 'hunter1']
+        environment.TOKEN = 'hunter2'
+        files.key = 'hunter3'
+        [[faults]]
+        at = '1s'
+        nodes = 'n1'
+        restart = { down = '100ms', config.programs.node.environment.NEW = 'hunter4' }";
+    let (project, set) =
+        (Project::new("secrets", scenario), "--set config.programs.node.environment.A=hunter5");
+    let output =
+        project.squall(1, &format!("run s.toml --seed 1 {set} --pin s.json --trace s.trace"));
+    assert_eq!(output.matches("secrets of this host: TOKEN").count(), 1, "{output}");
+    check(
+        &project.squall(1, &format!("sweep s.toml --seeds 1 --no-shrink {set}")),
+        &["host: TOKEN"],
+        &[],
+    );
+    for source in ["s.trace", &format!("s.toml --seed 1 {set}"), "squall-out --quick"] {
+        project.squall(0, &format!("report {source} --html s.html"));
+        check(&project.read("s.html"), &["runs"], &["hunter"]);
+    }
+    check(&project.squall(0, "export s.json --format jsonl"), &["restart"], &["hunter"]);
 }

@@ -2,8 +2,10 @@
 
 use crate::host::console::Console;
 use crate::host::exit::CliError;
-use squall_explore::files::format_write_error;
+use crate::ops::junit_results::TestResults;
+use squall_explore::files::{Temporary, format_write_error};
 use std::fs;
+use std::hash::{DefaultHasher, Hasher};
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
@@ -63,11 +65,33 @@ impl Store {
             return Ok(program);
         }
         let copy = self.directory.join(program.file_name().unwrap_or_default());
-        let partial = copy.with_added_extension(std::process::id().to_string());
-        fs::copy(&program, &partial)
-            .and_then(|_| fs::rename(&partial, &copy))
-            .map_err(write_error(&copy))?;
+        copy_atomically(&program, &copy).map_err(write_error(&copy))?;
         Ok(self.program.insert(copy).clone())
+    }
+
+    /// Copies a binary that has failed to a path that no later build replaces.
+    pub(super) fn keep_failing(&self, program: &Path) -> Result<String, CliError> {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(&fs::read(program).map_err(write_error(&self.directory))?);
+        let directory = self.directory.join(format!("failing/{:016x}", hasher.finish()));
+        let copy = directory.join(program.file_name().unwrap_or_default());
+        if !copy.exists() {
+            fs::create_dir_all(&directory).map_err(write_error(&directory))?;
+            copy_atomically(program, &copy).map_err(write_error(&copy))?;
+        }
+        Ok(copy.to_string_lossy().into_owned())
+    }
+
+    /// Returns the outputs that have a JUnit report of a failure, and the tests that failed.
+    pub(super) fn find_reports(&self) -> (Vec<String>, Vec<String>) {
+        let (mut reports, mut tests) = (Vec::new(), Vec::new());
+        let kept = Path::new(&self.keep_directory().unwrap_or_default()).join("n1");
+        for (source, _) in &self.outputs {
+            let failed = TestResults::read(&kept.join(source)).failed;
+            reports.extend(failed.first().map(|_| source.to_string_lossy().into_owned()));
+            tests.extend(failed);
+        }
+        (reports, tests)
     }
 
     pub(super) fn add_output(&mut self, path: &str, working_dir: &Path) -> Result<(), CliError> {
@@ -122,6 +146,12 @@ impl Drop for Store {
         }
         let _ = fs::remove_dir(&self.directory);
     }
+}
+
+fn copy_atomically(source: &Path, target: &Path) -> io::Result<()> {
+    let partial = Temporary::beside(target);
+    fs::copy(source, &partial.path)?;
+    fs::rename(&partial.path, target)
 }
 
 fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {

@@ -3,6 +3,7 @@
 //! The whole command runs first. Each test of a Go or Rust test binary then gets runs of its own,
 //! so that a panic or a hang hides no other test, and a repro contains only one.
 
+mod failures;
 mod files;
 mod runner;
 mod scenario;
@@ -10,22 +11,18 @@ mod scenario;
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, ignore_broken_pipe};
 use crate::host::exit::{CliError, Exit};
+use crate::ops::inputs;
 use crate::ops::limits::{SearchLimits, job_count};
-use crate::ops::measuring::format_measure_command;
-use crate::ops::test_harness::{Harness, failed_go_tests, redirect_go_outputs};
-use crate::ops::{inputs, lost_checks, repro_file};
+use crate::ops::test_harness::{Harness, redirect_go_outputs};
 use crate::options::{SearchArgs, heading};
-use crate::output::formatting::{format_count, shell_quote};
+use crate::output::formatting::format_count;
+use failures::Reporter;
 use files::Store;
 use runner::{Failure, Runner, Trial, Unit};
 use scenario::Template;
-use squall_engine::run::Ending;
 use squall_explore::RunHandles;
-use squall_explore::repro::{FailureRate, Family, StoredRepro};
-use squall_explore::verify::needs_measuring;
 use std::ops::RangeInclusive;
 
-const RATE_RUNS_MAX: u64 = 2_000;
 /// What `go test -json` passes to a test binary.
 const GO_JSON_FLAG: &str = "-test.v=test2json";
 
@@ -145,8 +142,10 @@ pub(crate) fn exec(
     } else {
         print_output(shown, console)?;
     }
-    for (failure, runs) in &failures {
-        report_failure(failure, *runs, &mut runner, &store, console)?;
+    let has_chosen_seeds = options.seed.is_some() || first.plan.seed > 0;
+    let reporter = Reporter { store: &store, program: &program, harness, has_chosen_seeds };
+    for entry @ (failure, runs) in &failures {
+        reporter.report(entry, &mut runner, console)?;
         let always_fails = failure.first.has_verdict() && failure.seeds.len() as u64 == *runs;
         if always_fails && first.exit_code == 0 && !tests.is_empty() {
             console.eprint_line("  if it needs the tests before it, pass --together");
@@ -224,54 +223,6 @@ fn print_output(trial: &Trial, console: &mut Console<'_>) -> Result<(), CliError
             console.eprint_line(&format!("squall: warning: {}", warning.sentence));
             console.eprint_line("  with `exec`, pass --set clocks.start=DATE");
         }
-    }
-    Ok(())
-}
-
-/// Saves the repro of a failure, and prints its rate and the command that replays it.
-fn report_failure(
-    Failure { name, seeds, first }: &Failure,
-    runs: u64,
-    runner: &mut Runner<'_>,
-    store: &Store,
-    console: &mut Console<'_>,
-) -> Result<(), CliError> {
-    // A rate covers at most `RATE_RUNS_MAX` runs, so scale both counts down. That is safe, because
-    // it can only reduce the rate's lower bound.
-    let (count, scale) = (seeds.len() as u64, runs.div_ceil(RATE_RUNS_MAX));
-    let rate =
-        FailureRate::new(Family::Reseeded, (count / scale) as u32, runs.div_ceil(scale) as u32);
-    let (seed, runs) = (first.plan.seed, format_count(runs, "run"));
-    let (repro, is_repeated) = runner.record_repro(first);
-    let path = store.repro_path(name, seed)?;
-    let mut stored = StoredRepro::new(repro, false);
-    if first.has_verdict() {
-        (stored.cause, stored.variants) = (first.outcome.cause.clone(), rate);
-    }
-    if failed_go_tests(&first.stdout()).contains(&name.as_str()) {
-        lost_checks::record_failed_test(&mut stored.repro.plan, name);
-    }
-    repro_file::write(&path, &stored)?;
-    let verb = if first.has_verdict() { "failed" } else { "had no verdict" };
-    console.eprint_line(&format!(
-        "squall: {name} {verb} in {count} of {runs}, first with seed {seed}"
-    ));
-    for line in first.message().replace("; ", "\n").lines() {
-        console.eprint_line(&format!("    {line}"));
-    }
-    if !is_repeated {
-        console.eprint_line("  warning: a second run differed, so this failure may not replay");
-    }
-    let measure = format_measure_command(&path, console);
-    let (program, path) = (console.program.clone(), shell_quote(&path));
-    console.eprint_line(&format!("  replay: {program} run {path}"));
-    if first.has_verdict() {
-        console.eprint_line(&format!("  why:    {program} explain {path}"));
-        if needs_measuring(&stored) {
-            console.eprint_line(&format!("  to verify a fix later, run this before it: {measure}"));
-        }
-    } else if matches!(first.outcome.ending, Ending::Undecided(_)) {
-        console.eprint_line("  next:   pass --yield-at POINT, or a longer --handler-timeout");
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use super::scenario::Template;
 use crate::host::exit::{CliError, Exit};
-use crate::ops::test_harness::failed_go_tests;
+use crate::ops::test_harness::failed_tests;
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::sorted::sort_small_by_key;
@@ -49,6 +49,8 @@ pub(super) struct Trial {
     pub(super) output: Vec<Chunk>,
     /// The command's own exit code if it is not 0, and otherwise squall's code for the verdict.
     pub(super) exit_code: u8,
+    /// The exit code of the command itself, if it has ended.
+    pub(super) status: Option<u8>,
 }
 
 impl Trial {
@@ -116,7 +118,7 @@ impl<'a> Unit<'a> {
             self.last_seed.fetch_min(seed, Relaxed);
         }
         let stdout = trial.stdout();
-        let mut names = failed_go_tests(&stdout);
+        let mut names = failed_tests(&stdout);
         if names.is_empty() {
             names.push(&self.name);
         }
@@ -176,7 +178,14 @@ impl<'a> Runner<'a> {
             tapped.exit_code.filter(|code| *code != 0).unwrap_or(Exit::of_run(&run).code());
         let origin = Origin { seed: seed.to_string(), ..origin.clone() };
         let (plan, outcome) = (run.plan, run.report.outcome);
-        Ok(Trial { plan, origin, outcome, output: tapped.output, exit_code })
+        Ok(Trial {
+            plan,
+            origin,
+            outcome,
+            output: tapped.output,
+            exit_code,
+            status: tapped.exit_code,
+        })
     }
 
     /// Runs every unit with each seed in turn, until `stop` returns true.

@@ -40,6 +40,9 @@ impl<'a> Template<'a> {
         console: &Console<'_>,
     ) -> Result<Template<'a>, CliError> {
         let directory = directory.to_string_lossy();
+        let from_host = Vec::from_iter(
+            options.variables.iter().filter_map(|it| it.split('=').next().map(String::from)),
+        );
         let mut lines = vec![
             "format = 1".to_string(),
             r#"scenario = { protocol = "programs", duration = "1ms", calm = "0s" }"#.to_string(),
@@ -47,6 +50,7 @@ impl<'a> Template<'a> {
             format!("clocks.start = \"{START_DATE}\""),
             // Check only the exit code. Otherwise a data race report would end the run mid-output.
             r#"checks.always = ["drivers"]"#.to_string(),
+            format!("config.from_host = {}", quote_all(&from_host)),
             "\n[config.programs.node]".to_string(),
             format!("working_dir = {}", quote(&directory)),
         ];

@@ -49,7 +49,9 @@ fn address_under_test(kinds: &[Kind]) -> String {
     address.unwrap_or_else(|| kinds[0].name.clone())
 }
 
-fn format_remarks(Remarks { untranslated, mut notes, shell_variables }: Remarks) -> Vec<String> {
+fn format_remarks(
+    Remarks { untranslated, mut notes, shell_variables, .. }: Remarks,
+) -> Vec<String> {
     for (at, name) in shell_variables {
         let note = format!("`{name}` is from your shell; the scenario may contain its value");
         notes.push((at, note));

@@ -14,7 +14,7 @@ use crate::ops::recording::{
 };
 use crate::ops::repro_file::{planner_from_origin, run_file_stem};
 use crate::ops::shrinking::shrink_for_analysis;
-use crate::ops::what_if;
+use crate::ops::{secrets, what_if};
 use crate::options::{LogArgs, SearchArgs, SourceArgs, describe_source, heading};
 use crate::output::formatting::{shell_quote, shell_quote_path};
 use crate::output::shrink_summary::format_shrink_summary;
@@ -139,9 +139,12 @@ fn render_report(
         HostPaths::new(console).with_inputs([name.as_str()]).with_inputs([plan.name.as_str()]);
     // The page abbreviates the name in places, where redaction would no longer recognise it.
     plan.name = paths.portable_path(&plan.name);
-    let shrunk_from = origin
-        .filter(|_| is_shrunk)
-        .map(|origin| Origin { scenario: paths.portable_path(&origin.scenario), ..origin });
+    secrets::hide_in_plan(plan);
+    let shrunk_from = origin.filter(|_| is_shrunk).map(|origin| Origin {
+        scenario: paths.portable_path(&origin.scenario),
+        sets: origin.sets.iter().map(|set| secrets::hide_in_override(set)).collect(),
+        ..origin
+    });
     let program = paths.portable_program(&console.program);
     let arguments = format_portable_arguments(&options.source, seed, &paths);
     let commands: Vec<String> =
@@ -158,8 +161,11 @@ fn format_portable_arguments(source: &SourceArgs, seed: Option<u64>, paths: &Hos
         name.insert_str(0, "./");
     }
     let seed = seed.map(|seed| format!(" --seed {seed}")).unwrap_or_default();
-    let sets: String =
-        source.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
+    let sets: String = source
+        .sets
+        .iter()
+        .map(|set| format!(" --set {}", shell_quote(&secrets::hide_in_override(set))))
+        .collect();
     format!("{}{seed}{sets}{}", shell_quote_path(&name), source.limit.format_flags())
 }
 

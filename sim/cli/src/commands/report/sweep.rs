@@ -7,6 +7,7 @@ use crate::host::exit::{CliError, Exit};
 use crate::host::paths::HostPaths;
 use crate::ops::limits::{SearchLimits, search_exit_status};
 use crate::ops::recording::load_run;
+use crate::ops::secrets;
 use crate::options::SourceArgs;
 use crate::output::formatting::{format_count, to_single_line};
 use squall_explore::sweep::{Finding, read_summary};
@@ -48,7 +49,7 @@ pub(super) fn write_sweep_reports(
     }
     let scenarios = summary.lanes.iter().map(|variant| variant.scenario.as_str());
     let paths = HostPaths::new(console).with_inputs(scenarios).with_inputs([dir.as_str()]);
-    let page = paths.redact(&render_sweep_index(&summary, &reports));
+    let page = paths.redact(&render_sweep_index(&secrets::hide_in_summary(&summary), &reports));
     let exit = search_exit_status(is_incomplete, console);
     files::write(&index, page).map_err(CliError::Usage)?;
     let written = reports.iter().filter(|report| matches!(report, GroupReport::File(_))).count();

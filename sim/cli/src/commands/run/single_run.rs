@@ -16,6 +16,7 @@ use crate::ops::determinism::Cause;
 use crate::ops::inputs::SelectedScenario;
 use crate::ops::measuring::Measurement;
 use crate::ops::run_progress::{RunProgress, show_on_stderr};
+use crate::ops::secrets;
 use crate::ops::{determinism, repro_file};
 use crate::output::event_log::EventLog;
 use crate::output::json;
@@ -181,6 +182,9 @@ fn run_plan(
         trace.finish(&run.report)?;
         console.flush()?;
         console.eprint_line(&format!("trace written to {path}"));
+    }
+    if options.pin.is_some() || options.trace.is_some() {
+        secrets::note_stored(&run.plan, console);
     }
     let stopped = breakpoint.map_or(Ok(()), Breakpoint::finish);
     stopped.map_err(|error| CliError::Usage(format!("--break: {error}")))?;

@@ -7,6 +7,7 @@ use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::host::paths::HostPaths;
 use crate::ops::inputs::is_file_path;
+use crate::ops::secrets;
 use crate::output::formatting::format_count;
 use squall_explore::Gap;
 use squall_explore::sweep::{Finding, Summary, VariantSummary};
@@ -27,6 +28,7 @@ pub(super) fn report_to_github(
         return Ok(());
     }
     console.flush()?;
+    let summary = &secrets::hide_in_summary(summary);
     let root = (console.environment)("GITHUB_WORKSPACE").map(PathBuf::from);
     for group in new_groups(summary) {
         console.eprint_line(&paths.redact(&failure_annotation(

@@ -111,6 +111,7 @@ pub(crate) fn sweep(
     let summary = summary_builder.build_summary(&progress, finished, state);
     let failures = shrinking::with_variants(&summary.groups, &variants);
     let paths = output::host_paths(&summary, &options.out, console);
+    output::note_secrets(&sweep.lanes, &failures, console);
     let written = output::write_results(catalogue, &summary, &failures, &host, &paths);
     let written = written.and_then(|divergence| {
         if let Some(path) = options.baseline.as_ref().filter(|_| options.write_baseline) {

@@ -12,8 +12,10 @@ use crate::host::exit::{CliError, Exit};
 use crate::host::paths::HostPaths;
 use crate::ops::determinism::Cause;
 use crate::ops::repro_file;
+use crate::ops::secrets;
 use crate::output::formatting::{format_count, shell_quote_path};
 use serde_json::{Value, json};
+use squall_config::programs::Config;
 use squall_engine::scenario::Waiver;
 use squall_explore::Gap;
 use squall_explore::sweep::{
@@ -22,6 +24,7 @@ use squall_explore::sweep::{
 };
 use squall_explore::symptom::group_signature;
 use squall_explore::{Executor, MissingCoverage};
+use std::collections::BTreeSet;
 use std::fs;
 
 /// The parts of a sweep summary that stay constant during the sweep.
@@ -129,6 +132,14 @@ pub(super) fn coverage_gaps(summary: &Summary, variant: &VariantSummary) -> Vec<
 pub(super) fn host_paths(summary: &Summary, out: &str, console: &Console<'_>) -> HostPaths {
     let scenarios = summary.lanes.iter().map(|variant| variant.scenario.as_str());
     HostPaths::new(console).with_inputs(scenarios).with_inputs([out])
+}
+
+/// Names what the repros of `failures` have from the host.
+pub(super) fn note_secrets(lanes: &[Variant<'_>], failures: &[Finding], console: &mut Console<'_>) {
+    let failed = lanes.iter().filter(|lane| failures.iter().any(|it| it.scenario == lane.called));
+    let configs = failed.filter_map(|lane| Config::of_document(lane.planner.document()).ok());
+    let names: BTreeSet<String> = configs.flat_map(|config| config.from_host).collect();
+    secrets::note_names(&Vec::from_iter(names), console);
 }
 
 /// Writes the traces of the `traced` groups, then the reports and the summary. Returns the cause if

@@ -31,6 +31,9 @@ pub struct StoredRepro {
     /// How often variants of the plan failed, if that was measured.
     #[doc(hidden)]
     pub variants: Option<FailureRate>,
+    /// What all failing variants tested, and passing ones must test too.
+    #[doc(hidden)]
+    pub exercised: Vec<String>,
 }
 
 impl StoredRepro {
@@ -67,8 +70,13 @@ impl StoredRepro {
             let message = "variants: `at_least` does not follow from `failing` and `runs`";
             return Err(ReproError::at_key("variants", text, message.to_string()));
         }
-        let stored =
-            StoredRepro { shrunk: fields.shrunk, cause, variants, ..Repro::from(fields).into() };
+        let stored = StoredRepro {
+            shrunk: fields.shrunk,
+            cause,
+            variants,
+            exercised: fields.exercised.clone(),
+            ..Repro::from(fields).into()
+        };
         validate::check_fields(&stored.repro).map_err(|invalid| ReproError {
             place: Some(invalid.path.locate(text)),
             message: invalid.message,
@@ -83,6 +91,7 @@ impl StoredRepro {
             shrunk: self.shrunk,
             cause: self.cause.clone(),
             variants: self.variants.clone(),
+            exercised: self.exercised.clone(),
             ..self.repro.clone().into()
         };
         crate::pretty(&fields) + "\n"
@@ -110,7 +119,14 @@ impl StoredRepro {
 
 impl From<Repro> for StoredRepro {
     fn from(repro: Repro) -> StoredRepro {
-        StoredRepro { repro, shrunk: None, cause: None, variants: None, notes: Vec::new() }
+        StoredRepro {
+            repro,
+            shrunk: None,
+            cause: None,
+            variants: None,
+            exercised: Vec::new(),
+            notes: Vec::new(),
+        }
     }
 }
 
@@ -152,6 +168,9 @@ pub(super) struct ReproFields {
     /// How often variants of the plan failed, for `squall verify`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     variants: Option<FailureRate>,
+    /// The property or the routes that all failing variants tested, for `squall verify`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    exercised: Vec<String>,
     /// Intermediate digests, used to locate the event at which a rerun diverges.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     trail: Option<DigestTrail>,
@@ -172,6 +191,7 @@ impl From<Repro> for ReproFields {
             shrunk: None,
             cause: None,
             variants: None,
+            exercised: Vec::new(),
         }
     }
 }

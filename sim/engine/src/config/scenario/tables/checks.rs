@@ -160,6 +160,12 @@ impl Checks {
         self.added().requests
     }
 
+    /// Replaces the key `requests`.
+    #[doc(hidden)]
+    pub fn set_requests(&mut self, requests: Vec<String>) {
+        self.set_added(&AddedChecks { requests, ..self.added() });
+    }
+
     /// Returns the key `allow_assertions`.
     #[doc(hidden)]
     #[must_use]
