@@ -131,6 +131,13 @@ pub trait Model: 'static {
         true
     }
 
+    /// Returns `operation` without labels, such as an id, that do not affect the model. The search
+    /// tries only one order of operations that are then equal.
+    #[doc(hidden)]
+    fn without_labels(operation: &Self::Operation) -> &Self::Operation {
+        operation
+    }
+
     /// Whether operations are transactions that can be checked for isolation anomalies. If true,
     /// the model must implement [`Model::transaction`].
     const TRANSACTIONS: bool = false;

@@ -274,6 +274,10 @@ impl Model for WorkloadModel {
         )
     }
 
+    fn without_labels(operation: &Operation) -> &Operation {
+        operation.modelled()
+    }
+
     fn grows(operation: &Operation) -> bool {
         forward!(operation, |M, inner| M::grows(inner), true)
     }
@@ -292,5 +296,32 @@ impl Model for WorkloadModel {
             |M, inner| M::transaction(inner, answer.map(inner_answer::<M>)),
             Vec::new()
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+    use squall::check_histories::{Budget, CounterAnswer, CounterOp, History, is_linearizable};
+
+    #[test]
+    fn calls_that_differ_only_in_their_ids_are_searched_once() {
+        let call = |id: u32, model| {
+            let call = json!({ "name": "it", "id": id, "model": Operation::Counter(model) });
+            Operation::from(serde_json::from_value::<Call>(call).expect("the call is valid"))
+        };
+        for (total, expected) in [(40, true), (41, false)] {
+            let mut history = History::default();
+            (1..=50).for_each(|id| _ = history.add_pending(id, call(id, CounterOp::Add(2)), 0));
+            history.complete(
+                51,
+                call(51, CounterOp::Read),
+                Answer::Counter(CounterAnswer::Value(total)),
+                1,
+                2,
+            );
+            assert_eq!(is_linearizable::<WorkloadModel>(&history, Budget(10_000)), Some(expected));
+        }
     }
 }

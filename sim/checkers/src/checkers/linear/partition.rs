@@ -172,7 +172,7 @@ fn build_partition<'s, M: Model>(
             }
             Completion::Failed { .. } | Completion::Unknown => None,
         };
-        let operation_id = operation_ids.intern(operation);
+        let operation_id = operation_ids.intern(M::without_labels(operation));
         let read_only = result.is_some_and(|result| M::read_only(operation, result));
         let mut step = Step {
             index,
