@@ -17,6 +17,7 @@ mod signals;
 mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
+use operations::api;
 use std::process::{Command, ExitCode};
 
 macro_rules! trials {
@@ -65,6 +66,14 @@ fn container_trials() -> impl IntoIterator<Item = Trial> {
         containers::restarted_server_needs_no_so_reuseaddr,
         containers::habits_of_compose_files_and_entrypoints_work,
         containers::image_saved_on_another_platform_is_found_in_its_index,
+    ]
+}
+
+fn api_trials() -> impl IntoIterator<Item = Trial> {
+    trials![
+        api::derived_operations_find_lost_writes_that_the_control_keeps,
+        api::trial_takes_overrides_and_survives_an_operation_that_ends_the_server,
+        api::read_back_waits_for_a_value_in_a_shared_session,
     ]
 }
 
@@ -151,7 +160,7 @@ fn main() -> ExitCode {
     #[expect(clippy::disallowed_methods, reason = "configures the tests, not a run")]
     let required = std::env::var_os("SQUALL_REQUIRE_TRACING").is_some_and(|value| value == "1");
     let skip = !required && is_tracing_forbidden();
-    let traced = traced.into_iter().chain(container_trials());
+    let traced = traced.into_iter().chain(container_trials()).chain(api_trials());
     let trials = untraced_trials().chain(traced.map(|trial| trial.with_ignored_flag(skip)));
     let trials = trials.chain(server_trials(skip)).chain(slow_trials());
     libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()

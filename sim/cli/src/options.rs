@@ -112,18 +112,24 @@ impl LogArgs {
     }
 }
 
-/// The option `--request`, which stands for a `--set`.
+/// The option `--request` and `--api`, each of which stands for a `--set`.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct RequestArgs {
-    /// Repeat an HTTP request to real programs, such as 'POST web:8080/orders item=1'.
+    /// Repeat an HTTP request to real programs, such as 'POST web:8080/orders item=1'. It can have
+    /// curl's -X, -H and -d.
     #[arg(long = "request", value_name = "REQUEST", help_heading = heading::SELECTION)]
+    #[arg(allow_hyphen_values = true)]
     requests: Vec<String>,
+    /// Derive requests to real programs from OpenAPI or a .proto file.
+    #[arg(long, value_name = "FILE|URL", help_heading = heading::SELECTION)]
+    api: Vec<String>,
 }
 
 impl RequestArgs {
     pub(crate) fn append_to(&self, sets: &mut Vec<String>) {
         let to_set = |text: &String| format!("checks.requests+={}", serde_json::json!(text));
         sets.extend(self.requests.iter().map(to_set));
+        sets.extend(self.api.iter().map(|entry| crate::ops::api::to_override(entry)));
     }
 }
 

@@ -5,6 +5,8 @@
 
 #![allow(missing_docs, reason = "most items are public only for the other crates of squall")]
 
+#[cfg(feature = "api")]
+pub mod api;
 pub mod compose;
 pub mod maelstrom;
 pub mod programs;

@@ -1,10 +1,10 @@
 //! Resolves the `Location` of an HTTP redirect (RFC 9110, section 15.4).
 
+use crate::config::split_url;
 use crate::http1::Head;
 
 /// The longest chain of redirects that squall follows.
 pub(crate) const MAX_HOPS: u32 = 10;
-pub(crate) const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "0.0.0.0"];
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Redirect {
@@ -53,15 +53,6 @@ fn join(base: &str, mut relative: &str) -> String {
         relative = rest;
     }
     format!("{directory}/{relative}")
-}
-
-/// Splits a URL, whose scheme and port are optional, into host, port and target.
-pub(crate) fn split_url(url: &str) -> Option<(&str, u16, String)> {
-    let url = url.strip_prefix("http://").unwrap_or(url);
-    let (authority, target) = url.split_at(url.find(['/', '?']).unwrap_or(url.len()));
-    let (host, port) = authority.split_once(':').unwrap_or((authority, "80"));
-    let port = port.parse().ok().filter(|port| *port > 0)?;
-    Some((host, port, format!("/{}", target.strip_prefix('/').unwrap_or(target))))
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/antithesishq/antithesis-sdk-go/assert"
+	"github.com/gomodule/redigo/redis"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -38,6 +39,17 @@ func serveOrders() error {
 		}
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	})
+	http.HandleFunc("GET /orders/{id}", func(w http.ResponseWriter, r *http.Request) {
+		conn := pool.Get()
+		defer conn.Close()
+		if paid, err := redis.Bool(conn.Do("SISMEMBER", "paid", r.PathValue("id"))); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		} else if !paid {
+			http.NotFound(w, r)
+		} else {
+			fmt.Fprintln(w, "paid")
 		}
 	})
 	return http.ListenAndServe(":8080", nil)

@@ -1,5 +1,7 @@
 //! Tests `[config.operations]` on a small HTTP service with planted bugs, and on a client program.
 
+pub(crate) mod api;
+
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -4,6 +4,7 @@
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
+use crate::ops::api;
 use crate::ops::inputs::{
     LoadedScenario, find_subject, is_file_path, load_scenarios, parse_catalogue_scenario,
     suggest_names,
@@ -29,6 +30,9 @@ pub(crate) struct DescribeArgs {
     /// Print only the scenario's TOML file, to use as a template.
     #[arg(long)]
     toml: bool,
+    /// Include the operations that are derived from OpenAPI or a .proto file.
+    #[arg(long, value_name = "FILE|URL", requires = "toml")]
+    api: Vec<String>,
 }
 
 /// The topics that `describe` accepts in addition to scenario, protocol and model names.
@@ -41,7 +45,7 @@ pub(crate) fn describe(
 ) -> Result<Exit, CliError> {
     let name = options.name.as_str();
     if options.toml {
-        return print_scenario_toml(catalogue, name, console);
+        return print_scenario_toml(catalogue, name, &options.api, console);
     }
     let mut page = ManualPage { lines: Vec::new(), paint: console.paint };
     match name {
@@ -62,14 +66,34 @@ pub(crate) fn describe(
 fn print_scenario_toml(
     catalogue: &Catalogue,
     name: &str,
+    descriptions: &[String],
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let mut documents = load_scenarios(catalogue, name, console)?;
     if documents.len() > 1 {
         return Err(CliError::Usage(format!("{name} matches several scenarios; name one")));
     }
-    console.print(documents.remove(0).document.text())?;
+    let loaded = with_operations(catalogue, documents.remove(0), descriptions, console)?;
+    console.print(&api::format_for_editing(&loaded.document)?)?;
     Ok(Exit::Fine)
+}
+
+/// Adds the operations of `descriptions` and of `config.api` to a scenario.
+fn with_operations(
+    catalogue: &Catalogue,
+    mut loaded: LoadedScenario,
+    descriptions: &[String],
+    console: &mut Console<'_>,
+) -> Result<LoadedScenario, CliError> {
+    let sets = Vec::from_iter(descriptions.iter().map(|entry| api::to_override(entry)));
+    sets.iter().try_for_each(|set| loaded.document.set(set))?;
+    if loaded.document.has_key(&["config", "api"]) {
+        let subject = find_subject(catalogue, &loaded.document)?;
+        let complete = api::add_operations(subject, loaded.document.clone(), &sets, console);
+        let checked = complete.and_then(|document| subject.typed(&document).map(|_| document));
+        loaded.document = checked.map_err(|error| loaded.locate(error))?;
+    }
+    Ok(loaded)
 }
 
 struct ManualPage {
@@ -89,7 +113,12 @@ impl ManualPage {
             return Ok(());
         }
         let loaded = match (is_file_path(name), catalogue.scenario_text(name)) {
-            (true, _) => load_scenarios(catalogue, name, console)?.remove(0),
+            (true, _) => with_operations(
+                catalogue,
+                load_scenarios(catalogue, name, console)?.remove(0),
+                &[],
+                console,
+            )?,
             (false, Some((name, text))) => {
                 LoadedScenario::new(name, parse_catalogue_scenario(name, text)?)
             }

@@ -7,6 +7,7 @@ use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::host::node_names;
+use crate::ops::api;
 use crate::output::formatting::{shell_quote, shell_quote_path};
 use glob::{MatchOptions, Pattern};
 use squall_config::compose::{self, Location, Runtime, is_compose_file};
@@ -103,12 +104,13 @@ pub(crate) fn select_scenarios<'a>(
         }
     }
     let prepare = |scenario: LoadedScenario| {
-        let planner = build_planner(catalogue, scenario.document.clone(), sets);
+        let planner = build_planner(catalogue, scenario.document.clone(), sets, console);
         let planner = planner.map_err(|error| scenario.locate(error))?;
         if planner.subject().starts_programs()
             && let Ok(scenario) = planner.document().scenario()
         {
             node_names::register(&scenario.cluster);
+            api::mention_description(planner.document(), console);
         }
         Ok(SelectedScenario { name: scenario.name, planner })
     };
@@ -119,21 +121,25 @@ fn build_planner<'a>(
     catalogue: &'a Catalogue,
     mut document: Document,
     sets: &[String],
+    console: &mut Console<'_>,
 ) -> Result<Planner<'a>, ScenarioError> {
     for assignment in sets {
         document.set(assignment)?;
     }
-    Planner::new(find_subject(catalogue, &document)?, document).map_err(|mut error| {
-        for (key, value) in sets.iter().filter_map(|it| it.split_once('=')) {
-            if error.name == format!("--set {key}")
-                && let Some(path) = find_scenario_key(key)
-            {
-                let meant = shell_quote(&format!("{path}={value}"));
-                error.help = Some(format!("did you mean `--set {meant}`?"));
+    let subject = find_subject(catalogue, &document)?;
+    Planner::new(subject, api::add_operations(subject, document, sets, console)?).map_err(
+        |mut error| {
+            for (key, value) in sets.iter().filter_map(|it| it.split_once('=')) {
+                if error.name == format!("--set {key}")
+                    && let Some(path) = find_scenario_key(key)
+                {
+                    let meant = shell_quote(&format!("{path}={value}"));
+                    error.help = Some(format!("did you mean `--set {meant}`?"));
+                }
             }
-        }
-        error
-    })
+            error
+        },
+    )
 }
 
 /// Expands a bare key to `TABLE.KEY`, if exactly one table of the scenario schema has that key.

@@ -1,5 +1,6 @@
 //! Operations that several commands share, such as resolving inputs and loading repros.
 
+pub(crate) mod api;
 pub(crate) mod baseline;
 pub(crate) mod determinism;
 pub(crate) mod exec_repro;

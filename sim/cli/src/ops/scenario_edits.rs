@@ -2,7 +2,7 @@
 
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
-use crate::ops::{inputs, repro_file};
+use crate::ops::{api, inputs, repro_file};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use squall_config::programs::Config;
@@ -27,10 +27,11 @@ pub(crate) fn apply(
     }
     let loaded = inputs::load_scenarios(catalogue, &file, console).unwrap_or_default();
     let text = loaded.first().map_or("", |scenario| scenario.document.text());
+    let text = format!("{text}{}", api::derived_part(&repro.origin.text));
     if text == repro.origin.text {
         return;
     }
-    let edited = Origin { text: text.to_string(), ..repro.origin.clone() };
+    let edited = Origin { text, ..repro.origin.clone() };
     let Some(old) = repro_file::regenerate_plan(subject, &repro.origin) else { return };
     let kept = "so the repro keeps all of its recorded settings";
     let Some(new) = repro_file::regenerate_plan(subject, &edited) else {

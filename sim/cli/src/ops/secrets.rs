@@ -20,7 +20,7 @@ const PRIVATE_KEYS: [&str; 14] = [
     "config.command",
     "config.operations",
     "config.session",
-    "config.api",
+    "config.protos",
     "config.setup",
     "config.drivers",
     "config.final_checks",

@@ -1,7 +1,9 @@
 //! Formats the requests, ended processes and repeated lines of real programs, as text or JSON.
 
 use crate::host::console::OutputStyle;
-use crate::output::formatting::{format_duration, format_number, to_single_line, truncate_middle};
+use crate::output::formatting::{
+    format_count, format_duration, format_number, to_single_line, truncate_middle,
+};
 use crate::output::verdict::{
     LABEL_WIDTH, align_columns, format_paragraph, format_row, prefix_with_label,
     remove_empty_columns,
@@ -79,7 +81,13 @@ fn format_tested(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> 
     }
     let services = totals.rows.reached_services.iter();
     let unreached: Vec<String> = services.filter(|it| !it.1).map(|it| it.0.clone()).collect();
-    [format_row("succeeded", &names, paint), format_row("unreached", &unreached, paint)].concat()
+    let writes = totals.rows.checked_writes.map(|count| format_count(count, "acknowledged write"));
+    [
+        format_row("succeeded", &names, paint),
+        format_row("read back", writes.as_slice(), paint),
+        format_row("unreached", &unreached, paint),
+    ]
+    .concat()
 }
 
 fn format_stuck_links(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> {
@@ -276,6 +284,9 @@ pub(crate) fn with_observations(mut object: Value, totals: &ObservationTotals) -
     if !totals.rows.reached_services.is_empty() {
         let unreached = totals.rows.reached_services.iter().filter(|it| !it.1);
         object["unreached_services"] = unreached.map(|it| it.0.as_str()).collect();
+    }
+    if let Some(count) = totals.rows.checked_writes {
+        object["checked_writes"] = count.into();
     }
     if !totals.rows.stuck_links.is_empty() {
         let link = |StuckLink { client, server, runs, seed, sentence }: &StuckLink| {

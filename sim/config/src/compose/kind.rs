@@ -147,6 +147,11 @@ pub(super) fn to_table(service: &Service, launch: &Launch, is_job: bool, names: 
     if !service.published.is_empty() && !is_job {
         let ports = service.published.iter().map(|it| table.0.with(Value::Literal(it.to_string())));
         table.add("ports", Some(Value::List(ports.collect())));
+        let entry = |(host, port): (&u16, &u16)| {
+            (host.to_string(), table.0.with(Value::Literal(port.to_string())))
+        };
+        let published = Vec::from_iter(service.host_ports.iter().map(entry));
+        table.add("published", (!published.is_empty()).then_some(Value::Map(published)));
     }
     if service.health.is_disabled && launch.image.is_some() {
         table.add_literal("healthcheck", Some(&false));

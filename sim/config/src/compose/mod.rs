@@ -21,7 +21,8 @@ mod words;
 mod yaml;
 
 pub use render::comment;
-pub use source::{ComposeError, Location, Remarks};
+pub use source::{ComposeError, Location, Remarks, read_text};
+pub use yaml::parse_as_json;
 
 use health::Probe;
 use loader::Project;

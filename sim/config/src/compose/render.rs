@@ -2,7 +2,7 @@
 
 use super::source::Location;
 use super::yaml::{Node, Value};
-use crate::toml::quote;
+use crate::toml::{format_key as key, quote};
 
 /// The tables under a program that are written as dotted keys, such as `environment.NAME = ...`.
 const DOTTED_TABLES: [&str; 4] = ["environment", "copy", "mounts", "files"];
@@ -105,11 +105,6 @@ fn inline(node: &Node) -> String {
             if entries.is_empty() { "{}".into() } else { format!("{{ {} }}", entries.join(", ")) }
         }
     }
-}
-
-fn key(name: &str) -> String {
-    let is_bare = name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
-    if is_bare && !name.is_empty() { name.to_string() } else { quote(name) }
 }
 
 pub fn comment(text: &str) -> String {

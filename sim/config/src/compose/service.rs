@@ -38,6 +38,8 @@ pub(super) struct Service {
     pub(super) ports: Vec<u16>,
     /// The subset of `ports` that is published to the host.
     pub(super) published: Vec<u16>,
+    /// Maps each port of the host to the container's, if their numbers differ.
+    pub(super) host_ports: BTreeMap<u16, u16>,
     pub(super) health: HealthCheck,
     pub(super) dependencies: Vec<Dependency>,
     pub(super) network: Network,
@@ -90,7 +92,7 @@ pub(super) fn read(
     let network = network::read(&mut fields, remarks)?;
     let working_dir = fields.take("working_dir").filter(|it| it.text().ok() != Some(""));
     let stop_timeout = fields.take("stop_grace_period");
-    let published = read_ports(fields.take_list("ports")?)?;
+    let (published, host_ports) = read_ports(fields.take_list("ports")?)?;
     let mut dependencies = read_dependencies(&mut fields, &network, remarks)?;
     let service = Service {
         name: name.to_string(),
@@ -105,8 +107,9 @@ pub(super) fn read(
         environment,
         mounts,
         is_read_only: fields.take("read_only").map_or(Ok(false), |node| node.boolean())?,
-        ports: [published.clone(), read_ports(fields.take_list("expose")?)?].concat(),
+        ports: [published.clone(), read_ports(fields.take_list("expose")?)?.0].concat(),
         published,
+        host_ports,
         health: health::read(fields.take_fields("healthcheck")?, remarks)?,
         sidecar_of: read_network_mode(&mut fields, &mut dependencies),
         open_files: read_open_files(&mut fields, remarks)?,
@@ -229,15 +232,16 @@ fn read_environment(
     Ok(environment)
 }
 
-/// Returns the container-side TCP ports. For a range, returns only its first port.
-fn read_ports(entries: Vec<Node>) -> Result<Vec<u16>, ComposeError> {
-    let mut ports = Vec::new();
+/// Returns the container-side TCP ports, and `host_ports`. Of a range, only the first port counts.
+fn read_ports(entries: Vec<Node>) -> Result<(Vec<u16>, BTreeMap<u16, u16>), ComposeError> {
+    let (mut ports, mut host_ports) = (Vec::new(), BTreeMap::new());
     for mut node in entries {
-        let mut protocol = None;
+        let (mut protocol, mut host) = (None, None);
         if let Value::Map(_) = node.value {
             let at = node.at.clone();
             let mut long = node.into_fields("ports")?;
             protocol = long.take_text("protocol")?;
+            host = long.take_text("published")?;
             node = long.take("target").ok_or_else(|| at.error("the port has no `target`"))?;
         }
         let text = node.text()?;
@@ -247,9 +251,12 @@ fn read_ports(entries: Vec<Node>) -> Result<Vec<u16>, ComposeError> {
         let port = port.ok_or_else(|| node.expected("a port such as `8080:80`"))?;
         if protocol.as_deref().unwrap_or(suffix).eq_ignore_ascii_case("tcp") {
             ports.push(port);
+            let host = host.as_deref().or(mapping.rsplit(':').nth(1));
+            let host = host.and_then(|range| range.split('-').next()?.parse().ok());
+            host_ports.extend(host.filter(|host| *host != port).map(|host| (host, port)));
         }
     }
-    Ok(ports)
+    Ok((ports, host_ports))
 }
 
 /// Reads `depends_on`, and adds the services that `links` names.

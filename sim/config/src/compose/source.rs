@@ -94,7 +94,7 @@ impl Remarks {
 }
 
 /// Reads UTF-8, or UTF-16 with a byte order mark, and converts line endings to LF.
-pub(super) fn read_text(path: &Path) -> Result<String, ComposeError> {
+pub fn read_text(path: &Path) -> Result<String, ComposeError> {
     let bytes = fs::read(path)
         .map_err(|error| ComposeError(format!("cannot read {}: {error}", path.display())))?;
     let start = Location::start_of(path);

@@ -260,6 +260,32 @@ pub(super) fn parse(text: &str, start: &Location) -> Result<Vec<Node>, ComposeEr
     }
 }
 
+/// Parses JSON, or the first document of a YAML file.
+pub fn parse_as_json(
+    text: &str,
+    file: &std::path::Path,
+) -> Result<serde_json::Value, ComposeError> {
+    fn convert(node: Node) -> serde_json::Value {
+        match node.value {
+            Value::Null => serde_json::Value::Null,
+            Value::Text(text) => text.into(),
+            Value::Literal(text) => text.parse().unwrap_or(text.into()),
+            Value::List(items) => items.into_iter().map(convert).collect(),
+            Value::Map(entries) => {
+                entries.into_iter().map(|(key, it)| (key, convert(it))).collect()
+            }
+        }
+    }
+    // YAML also reads JSON with trailing commas, and its errors have the line.
+    text.parse().or_else(|_| {
+        Ok(parse(text, &Location::start_of(file))?
+            .into_iter()
+            .next()
+            .map(convert)
+            .unwrap_or_default())
+    })
+}
+
 /// Repairs under-indented lines in brackets and quotes, which Compose accepts but YAML forbids.
 fn indent_flow_lines(text: &str) -> String {
     /// The parser has no error codes, so its messages are matched instead.

@@ -10,6 +10,8 @@ mod program;
 mod ready;
 mod recorded_host;
 pub mod released;
+mod request;
+mod session;
 mod template;
 mod test_part;
 #[cfg(test)]
@@ -20,11 +22,15 @@ pub use code_points::CodePoints;
 pub use commands::{Driver, FinalCheck, Restart, Setup, Start};
 pub use commands::{initial_nodes_of, kind_of, select_nodes};
 pub use need::{Need, Needs, declared_needs};
-pub use operations::{Argument, Declaration, Declarations, declared_operations};
+pub use operations::{
+    Argument, Declaration, Declarations, LOCATION_POINTER, declared_operations, select_result,
+};
 pub use program::{Program, Shutdown};
 pub use ready::Ready;
 pub use recorded_host::{ExecRecord, RecordedHost};
-pub use template::{expand, is_name};
+pub use request::{LOCAL_HOSTS, TypedRequest, split_url};
+pub use session::{ACCOUNT, Capture, Session};
+pub use template::{expand, is_name, is_same_value, percent_encode, plain_text};
 pub use workload::Workload;
 
 use schemars::JsonSchema;
@@ -70,6 +76,16 @@ pub struct Config {
     /// Each declaration is a comment of the form `squall:operation NAME = { … }`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operations_from: Option<String>,
+    /// The API descriptions from which `operations` are derived: OpenAPI or `.proto` files,
+    /// descriptor sets, or URLs of OpenAPI on a service. `SERVICE:PORT=FILE` names the server.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub api: Vec<String>,
+    /// The `.proto` files or descriptor sets for operations with `grpc`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub protos: Vec<String>,
+    /// How clients log in before they invoke `operations`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub session: Option<Session>,
     /// When the run's clock starts. With `ready`, the workload and the faults wait until all
     /// programs are ready and `setup` has run.
     #[serde(skip_serializing_if = "is_default")]

@@ -1,6 +1,6 @@
 //! `[config.operations]`: the operations that a scenario declares, and their arguments.
 
-use super::is_default;
+use super::{Capture, is_default};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -10,14 +10,17 @@ use std::str::FromStr;
 
 const MAX_SIZE: u64 = 16_000_000;
 
+/// The pointer of a `result` that selects the last path segment of the header `Location`.
+pub const LOCATION_POINTER: &str = "/{Location}";
+
 pub type Declarations = BTreeMap<String, Declaration>;
 
 /// An operation that clients invoke. `{NAME}` in its request is an argument.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Declaration {
-    /// The arguments by name: `"key"`, `"unique"`, or a table with one of `range`, `choice`, `size`
-    /// and `result`.
+    /// The arguments by name: `"key"`, `"unique"`, or a table with one of `range`, `choice`, `size`,
+    /// `text` and `result`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub args: BTreeMap<String, Argument>,
     /// The operation of `config.workload` that this one performs, such as `read`. The model adds
@@ -28,15 +31,28 @@ pub struct Declaration {
     #[serde(skip_serializing_if = "is_default")]
     pub idempotent: bool,
     /// The operation that reads back what this one wrote. It runs at the end of the run, and must
-    /// find the data of the acknowledged writes.
+    /// find the data of the acknowledged writes. An empty name switches a derived one off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub read_back: Option<String>,
+    /// The values that `read_back` must find within `checks.recovers_within`, by JSON pointer. They
+    /// can have this operation's `{arguments}`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "super::environment::deserialize")]
+    #[schemars(with = "BTreeMap<String, super::environment::EnvironmentValue>")]
+    pub expect: BTreeMap<String, String>,
     /// With the client `redis`: the words of a command, such as `["INCRBY", "total", "{value}"]`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
     /// With the client `http` or `etcd`: the method and the path, such as `PUT /items/{key}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
+    /// In place of `http`: a unary method of `config.protos`, as `package.Service/Method`. Messages
+    /// are written as JSON, and statuses as those of HTTP.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grpc: Option<String>,
+    /// Where the request goes, as `KIND:PORT`. Default: `config.asks` and `config.port`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server: Option<String>,
     /// The headers of the request.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
@@ -56,6 +72,17 @@ pub struct Declaration {
     /// The statuses which mean that a read found nothing, such as 404.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub absent: Vec<u16>,
+    /// The values that the session takes from the response, by name. Each is a table with one of
+    /// `json`, `header`, `cookie` and `regex`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub capture: BTreeMap<String, Capture>,
+    /// Whether the operation comes from an API description. It then leaves reserved resources
+    /// alone, and its writes count as lost only if the run without faults keeps them.
+    #[serde(skip_serializing_if = "is_default")]
+    pub derived: bool,
+    /// Leaves the operation out.
+    #[serde(skip_serializing_if = "is_default")]
+    pub skip: bool,
 }
 
 /// The type of an argument.
@@ -74,9 +101,61 @@ pub enum Argument {
     Size(String),
     /// An earlier result of the named operation. A JSON pointer can follow, as in `put/revision`.
     Result(String),
+    /// A text in which `{number}`, `{letters}` and `{uuid}` differ from call to call.
+    Text(String),
+}
+
+/// Follows the pointer of a `result` into a call. `/{NAME}` selects one of the call's arguments.
+pub fn select_result(
+    pointer: &str,
+    result: &Value,
+    location: Option<&str>,
+    argument: &dyn Fn(&str) -> Option<Value>,
+) -> Option<Value> {
+    let in_call = || match pointer {
+        LOCATION_POINTER => location.map(Value::from),
+        _ => argument(pointer.strip_prefix("/{")?.strip_suffix('}')?),
+    };
+    result.pointer(pointer).cloned().or_else(in_call).filter(|value| !value.is_null())
+}
+
+/// Removes what `skip` and an empty `read_back` switch off.
+pub(super) fn remove_disabled(operations: &mut Declarations) {
+    operations.retain(|_, it| !it.skip);
+    for operation in operations.values_mut() {
+        if operation.read_back.take_if(|it| it.is_empty()).is_some() {
+            operation.expect.clear();
+        }
+    }
 }
 
 impl Declaration {
+    /// Returns `http` or `grpc`, or else an empty string.
+    pub fn line(&self) -> &str {
+        self.http.as_deref().or(self.grpc.as_deref()).unwrap_or_default()
+    }
+
+    pub fn is_get(&self) -> bool {
+        self.line().starts_with("GET ")
+    }
+
+    /// Returns the kind and the port of a valid `server`.
+    pub fn destination(&self) -> Option<(&str, u16)> {
+        let (kind, port) = self.server.as_ref()?.split_once(':')?;
+        Some((kind, port.parse().ok().filter(|port| *port > 0)?))
+    }
+
+    /// Returns true if a response with this status is a success that has a result.
+    pub fn accepts(&self, status: u16) -> bool {
+        let is_listed = self.fails.contains(&status) || self.absent.contains(&status);
+        self.succeeds.contains(&status) || (200..300).contains(&status) && !is_listed
+    }
+
+    /// Returns true if `read_back` is repeated for up to `checks.recovers_within`.
+    pub fn awaits_read_back(&self, has_session: bool) -> bool {
+        self.read_back.is_some() && (has_session || self.derived || !self.expect.is_empty())
+    }
+
     /// Returns the operations whose results are arguments of this one.
     pub fn sources(&self) -> impl Iterator<Item = &str> {
         self.args.values().filter_map(|argument| Some(argument.source()?.0))

@@ -129,6 +129,9 @@ pub struct Program {
     /// outside, and requires it to work again after the faults.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<NonZeroU16>,
+    /// Maps ports of the host to those in `ports`, so that a request can name `localhost:PORT`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub published: BTreeMap<String, u16>,
     /// Whether `command` is an ordinary test, which runs like a driver with `test`.
     #[serde(skip_serializing_if = "is_default")]
     pub test: bool,

@@ -141,11 +141,19 @@ pub struct Ready {
 struct Carried {
     operations: super::Declarations,
     from_host: Vec<String>,
+    protos: Vec<String>,
+    session: Option<super::Session>,
 }
 
 impl Config {
     fn encode(mut file: super::Config) -> Config {
-        let carried = Carried { operations: file.operations, from_host: file.from_host };
+        super::operations::remove_disabled(&mut file.operations);
+        let carried = Carried {
+            operations: file.operations,
+            from_host: file.from_host,
+            protos: file.protos,
+            session: file.session,
+        };
         if carried != Carried::default() {
             let has = serde_json::to_string(&carried).expect("all keys are strings");
             file.needs.insert(CARRIER.to_string(), Need { has, ..Need::default() });
@@ -176,10 +184,13 @@ impl Config {
         let programs = self.programs.iter().map(|(kind, it)| (kind.clone(), it.clone().decode()));
         let mut needs = self.needs.clone();
         let carried = needs.remove(CARRIER).and_then(|it| serde_json::from_str(&it.has).ok());
-        let Carried { operations, from_host } = carried.unwrap_or_default();
+        let Carried { operations, from_host, protos, session } = carried.unwrap_or_default();
         super::Config {
             operations,
             from_host,
+            protos,
+            session,
+            api: Vec::new(),
             operations_from: None,
             needs,
             slow: self.slow,

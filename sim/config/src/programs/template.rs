@@ -1,6 +1,7 @@
 //! The placeholders in the request of a declared operation.
 
 use super::Declaration;
+use serde_json::Value;
 
 pub fn is_name(text: &str) -> bool {
     text.starts_with(|it: char| it.is_ascii_alphabetic())
@@ -19,6 +20,28 @@ pub fn expand(template: &str, value_of: &mut dyn FnMut(&str) -> String) -> Strin
         }
     }
     text
+}
+
+/// Formats a value as JSON, but a string without its quotes.
+pub fn plain_text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_string)
+}
+
+/// Returns true if `text` spells `value`. The numbers `1` and `1.0` are the same.
+pub fn is_same_value(value: &Value, text: &str) -> bool {
+    let is_float = value.is_f64() || text.contains('.');
+    plain_text(value) == text || is_float && value.as_f64().is_some_and(|it| text.parse() == Ok(it))
+}
+
+pub fn percent_encode(text: &str) -> String {
+    let encode = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
+    };
+    text.bytes().map(encode).collect()
 }
 
 impl Declaration {
@@ -45,10 +68,6 @@ impl Declaration {
     }
 
     pub fn has_request(&self) -> bool {
-        self.http.is_some() || !self.command.is_empty()
-    }
-
-    pub fn header(&self, name: &str) -> Option<&str> {
-        Some(self.headers.iter().find(|(other, _)| other.eq_ignore_ascii_case(name))?.1)
+        self.http.is_some() || self.grpc.is_some() || !self.command.is_empty()
     }
 }

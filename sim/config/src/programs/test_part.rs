@@ -18,6 +18,9 @@ impl Config {
             workload: _,
             operations: _,
             operations_from: _,
+            api: _,
+            protos: _,
+            session: _,
             setup: _,
             drivers: _,
             final_checks: _,
@@ -84,6 +87,7 @@ impl Program {
             read_only: _,
             hostname: _,
             aliases: _,
+            published: _,
             address: _,
             sidecar_of: _,
         } = self;

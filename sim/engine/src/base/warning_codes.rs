@@ -236,6 +236,9 @@ warning_codes! {
     /// No traffic reached a service after the boot, or squall only opened connections. Add
     /// `--request` or a driver.
     UnreachedServices = "unreached-services", Warning;
+    /// Writes of a derived operation cannot be read back even without faults, so faults that lose
+    /// them go unnoticed. If the data is meant to be volatile, set `read_back = ""`.
+    VolatileWrites = "volatile-writes", Warning;
 }
 
 impl Waiver {

@@ -1,6 +1,8 @@
 //! What planning and shrinking need to know about the operations that a scenario declares.
 
+use super::RunOptions;
 use crate::config::scenario::Document;
+use crate::config::scenario::ScenarioError;
 use crate::config::scenario::tables::Scenario;
 use serde_json::Value;
 
@@ -21,6 +23,23 @@ pub trait DeclaredOperations {
 
     /// Returns variants of a listed operation with simpler arguments, the simplest first.
     fn simplify(&self, config: &Value, operation: &Value) -> Vec<Value>;
+
+    /// Derives operations from the API descriptions that `document` names, and tests them in runs
+    /// without faults.
+    fn derive(&self, document: &Document, _: RunOptions<'_>) -> Result<Derivation, ScenarioError> {
+        Err(document.error_at(&["config"], "this protocol has no API descriptions".to_string()))
+    }
+}
+
+/// The result of [`DeclaredOperations::derive`].
+#[doc(hidden)]
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Derivation {
+    /// The default values for keys of `[config]`.
+    pub config: Value,
+    /// The lines that tell the user which operations work.
+    pub report: Vec<String>,
 }
 
 /// Returns the name of a declared operation, given its JSON from a plan or a history.

@@ -15,7 +15,7 @@ mod validate;
 pub use crate::planner::Planner;
 pub use adapter::ProtocolSubject;
 pub use capabilities::Capabilities;
-pub use declared::{DeclaredOperations, declared_name};
+pub use declared::{DeclaredOperations, Derivation, declared_name};
 pub use options::{Decisions, OutputPaths, Report, RunOptions, RunOutput};
 pub use portability::{Portability, RecordFn, ReproParts};
 pub use program_plan::{PlanKey, ProgramPlan, Stalls};

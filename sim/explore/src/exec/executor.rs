@@ -149,11 +149,23 @@ impl<'a> Executor<'a> {
     ) -> Result<Inspection, PlanError> {
         OutputPaths::take_from_plan(self.subject, &mut plan);
         let nodes = Roster::new(&plan.cluster, &self.subject.facts().kinds).node_names();
+        let (subject, label) = (self.subject, format!("{}, seed {}", plan.name, plan.seed));
+        self.watch(&label, nodes, |options| subject.inspect_with(&plan, request, options))
+    }
+
+    /// Calls `work`, which runs the `nodes` with the options that it gets, under the watchdog.
+    #[doc(hidden)]
+    pub fn watch<T>(
+        &mut self,
+        label: &str,
+        nodes: Vec<String>,
+        work: impl FnOnce(RunOptions<'_>) -> T,
+    ) -> T {
         let watchdog: &mut Watchdog = (*self.watchdog).borrow_mut();
-        let tracker = watchdog.begin_run(&format!("{}, seed {}", plan.name, plan.seed), nodes);
-        let mut options = RunOptions::default().with_tracker(Some(tracker));
+        let mut options =
+            RunOptions::default().with_tracker(Some(watchdog.begin_run(label, nodes)));
         options.handles = self.handles.clone();
-        let result = self.subject.inspect_with(&plan, request, options);
+        let result = work(options);
         watchdog.end_run();
         result
     }

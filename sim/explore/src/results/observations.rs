@@ -122,6 +122,8 @@ impl ObservationTotals {
     }
 
     fn merge_services(&mut self, more: &Observations) {
+        let counts = self.rows.checked_writes.into_iter().chain(more.checked_writes);
+        self.rows.checked_writes = counts.reduce(u64::saturating_add);
         self.is_truncated |= merge_rows(
             &mut self.rows.reached_services,
             &more.reached_services,

@@ -55,9 +55,25 @@ pub(crate) struct Response {
     pub(crate) length: usize,
     pub(crate) is_persistent: bool,
     is_compressed: bool,
+    head: Vec<u8>,
 }
 
 impl Response {
+    /// Returns the values of all headers with this name.
+    pub(crate) fn headers(&self, name: &str) -> impl Iterator<Item = &str> {
+        let lines = self.head.split(|byte| *byte == b'\n').filter_map(|it| str::from_utf8(it).ok());
+        lines
+            .filter_map(|it| it.split_once(':'))
+            .filter(move |it| it.0.eq_ignore_ascii_case(name))
+            .map(|it| it.1.trim())
+    }
+
+    /// Returns the last path segment of `Location`.
+    pub(crate) fn location_id(&self) -> Option<String> {
+        let path = self.headers("location").next()?.split(['?', '#']).next()?;
+        path.rsplit('/').find(|it| !it.is_empty()).map(String::from)
+    }
+
     /// Decodes a body in gzip or deflate, which a server may choose unless the request forbids it
     /// (RFC 9110, section 12.5.3).
     pub(crate) fn decompress(self) -> Result<Response, ParseError> {
@@ -123,7 +139,7 @@ pub(crate) fn parse(received: &[u8], is_closed: bool) -> Result<Response, ParseE
         match decoder.next(&mut rest).map_err(ParseError::Malformed)? {
             Some(Part::Head(head)) => {
                 (response.status, response.is_persistent) = (head.status, head.is_persistent);
-                response.is_compressed = head.is_compressed;
+                (response.is_compressed, response.head) = (head.is_compressed, head.bytes);
             }
             Some(Part::Body(bytes)) => response.body.extend_from_slice(bytes),
             None if !(is_closed && decoder.ends_at_close()) => return Err(ParseError::Incomplete),

@@ -3,6 +3,7 @@
 //! To add a client, implement [`BuiltInClient`] in a new file and register it in [`for_kind`].
 
 mod etcd;
+pub(crate) mod grpc;
 pub(crate) mod http;
 mod lines;
 pub(crate) mod redis;

@@ -2,10 +2,10 @@
 
 use super::request::{Request, resolve_host};
 use crate::address::{PROBE_ADDRESS, probe_id};
-use crate::config::{Config, kind_of};
+use crate::config::{Config, LOCAL_HOSTS, kind_of};
 use crate::host::Run;
 use crate::http1::{Decoder, Head, Part};
-use crate::redirect::{LOCAL_HOSTS, MAX_HOPS, Redirect};
+use crate::redirect::{MAX_HOPS, Redirect};
 use crate::requests::{Connection, Side, Status};
 use squall::prelude::*;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response, TapEnd};

@@ -1,13 +1,12 @@
 //! What the external client sends: parses `checks.requests`, and encodes requests.
 
-use crate::config::{Config, Program, select_nodes};
-use crate::redirect::{LOCAL_HOSTS, Redirect, split_url};
+use crate::config::{Config, LOCAL_HOSTS, Program, TypedRequest, select_nodes, split_url};
+use crate::redirect::Redirect;
 use crate::validate::{InvalidSetting, invalid};
 use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::scenario::{Roster, Scenario};
 use squall::prelude::NodeId;
 
-const EXPECTED: &str = "expected `METHOD SERVICE:PORT/PATH BODY`, such as `GET web:8080/orders`";
 const HEALTH_METHOD: &str = "/grpc.health.v1.Health/Check";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +14,7 @@ pub(super) enum Request {
     Http {
         method: String,
         target: String,
+        headers: Vec<(String, String)>,
         body: String,
     },
     GrpcHealth,
@@ -24,19 +24,22 @@ pub(super) enum Request {
 
 impl Request {
     pub(super) fn get(target: &str) -> Request {
-        Request::Http { method: "GET".to_string(), target: target.to_string(), body: String::new() }
+        Request::Http {
+            method: "GET".to_string(),
+            target: target.to_string(),
+            headers: Vec::new(),
+            body: String::new(),
+        }
     }
 
     /// Returns the request that follows a redirect of this one.
     pub(super) fn redirected(&self, redirect: &Redirect) -> Request {
-        match self {
-            Request::Http { method, body, .. } if redirect.keeps_method => Request::Http {
-                method: method.clone(),
-                target: redirect.target.clone(),
-                body: body.clone(),
-            },
-            _ => Request::get(&redirect.target),
-        }
+        let Request::Http { method, headers, body, .. } = self.clone() else {
+            return Request::get(&redirect.target);
+        };
+        let (method, body) =
+            if redirect.keeps_method { (method, body) } else { ("GET".to_string(), String::new()) };
+        Request::Http { method, target: redirect.target.clone(), headers, body }
     }
 
     /// Returns the method and the target, for messages.
@@ -51,19 +54,28 @@ impl Request {
     pub(super) fn encode(&self, port: u16) -> Vec<u8> {
         // Send `localhost`, as a developer's browser does, to pass a framework's host allowlist.
         let host = format!("localhost:{port}");
-        let (method, target, body) = match self {
-            Request::Http { method, target, body } => (method, target, body),
+        let (method, target, headers, body) = match self {
+            Request::Http { method, target, headers, body } => (method, target, headers, body),
             Request::GrpcHealth => return encode_health_check(&host),
             Request::Connect => return Vec::new(),
         };
-        let mut head = format!(
-            "{method} {target} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: squall\r\nAccept: */*\r\n\
-             Connection: close\r\n"
-        );
+        let mut defaults = vec![
+            ("Host", &*host),
+            ("User-Agent", "squall"),
+            ("Accept", "*/*"),
+            ("Connection", "close"),
+        ];
         if !body.is_empty() {
             let is_json = serde_json::from_str::<serde_json::Value>(body).is_ok();
-            let format = if is_json { "json" } else { "x-www-form-urlencoded" };
-            head += &format!("Content-Type: application/{format}\r\n");
+            defaults.push((
+                "Content-Type",
+                if is_json { "application/json" } else { "application/x-www-form-urlencoded" },
+            ));
+        }
+        defaults.retain(|(name, _)| !headers.iter().any(|it| it.0.eq_ignore_ascii_case(name)));
+        let mut head = format!("{method} {target} HTTP/1.1\r\n");
+        for (name, value) in defaults.into_iter().chain(headers.iter().map(|it| (&*it.0, &*it.1))) {
+            head += &format!("{name}: {value}\r\n");
         }
         if !body.is_empty() || !matches!(method.as_str(), "GET" | "HEAD") {
             head += &format!("Content-Length: {}\r\n", body.len());
@@ -128,23 +140,14 @@ pub(super) struct Declared {
 
 impl Declared {
     pub(super) fn parse(text: &str, config: &Config, roster: &Roster) -> Result<Declared, String> {
-        let (method, rest) = text.trim_start().split_once(' ').ok_or(EXPECTED)?;
-        let rest = rest.trim_start();
-        let (url, body) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
-        if url.starts_with("https://") {
-            return Err("squall sends no TLS; use a driver that runs curl".to_string());
-        }
-        let (host, port, target) = split_url(url).ok_or(EXPECTED)?;
-        if !method.bytes().all(|it| it.is_ascii_uppercase()) || host.is_empty() {
-            return Err(EXPECTED.to_string());
-        }
+        let TypedRequest { method, host, port, target, headers, body } = TypedRequest::parse(text)?;
+        let (host, port) = config.resolve_published(&host, port);
         let nodes = resolve_host(host, config, roster);
         if nodes.is_empty() {
             let kinds = Vec::from_iter(roster.kinds()).join(", ");
             return Err(format!("`{}` is neither a node nor one of {kinds}", host.escape_debug()));
         }
-        let (method, body) = (method.to_string(), body.trim_start().to_string());
-        Ok(Declared { nodes, port, request: Request::Http { method, target, body } })
+        Ok(Declared { nodes, port, request: Request::Http { method, target, headers, body } })
     }
 }
 

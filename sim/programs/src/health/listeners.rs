@@ -32,6 +32,11 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
+    /// Returns the TCP ports on which a node has listened since its boot.
+    pub(crate) fn ports(&self, node: NodeId) -> Vec<u16> {
+        self.nodes.get(&node).into_iter().flat_map(|it| it.listened.iter().copied()).collect()
+    }
+
     pub(super) fn observe(&mut self, node: NodeId, request: &Request, response: &Response) {
         let ports = self.nodes.entry(node).or_default();
         if request.inputs.iter().any(|input| matches!(input, Input::Boot(_))) {

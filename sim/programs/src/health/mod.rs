@@ -235,7 +235,17 @@ fn store_observations(
     let repeated_lines = run.health().repeats.list(roster);
     outcome.stats.set_client_errors(&run.health().client_errors);
     let templates = std::mem::take(&mut run.health().templates);
+    let read_backs = run.cluster().declared.as_ref().and_then(|it| it.count_read_backs());
+    if let (Some((_, unread @ 1..)), Ending::Passed) = (read_backs, &outcome.ending) {
+        let sentence = format!("{unread} writes were not read back: nodes were not up at the end");
+        outcome.oversights.push(Moment::START.warning(
+            Waiver::FinalReadsUnanswered.name(),
+            sentence,
+            1,
+        ));
+    }
     outcome.stats.set_observations(&Observations {
+        checked_writes: read_backs.map(|(count, _)| count),
         requests,
         reached_services: services.to_vec(),
         ended_processes,

@@ -7,6 +7,7 @@ use crate::external::recovery_limit;
 use crate::host::Run;
 use crate::requests::Table;
 use crate::workloads::DeclaredWorkload;
+use crate::workloads::declared::Loss;
 use squall::engine::plan::Plan;
 use squall::engine::run::Outcome;
 use squall::engine::scenario::Waiver;
@@ -24,6 +25,8 @@ pub(crate) enum Topic {
     Operation(String, Round, Time),
     /// No two writes of a declared operation get the same id.
     UniqueIds(String),
+    /// The writes of a declared operation can be read back, with this field unless it is empty.
+    Durable(String, String),
     /// In a plan from before release 0.1.5, a route has no lasting outage.
     Route(String),
     /// In such a plan, no request of a route fails.
@@ -56,6 +59,7 @@ pub(crate) struct Findings {
     /// The declared operations that got a server error or no response at any time.
     unreliable: Vec<String>,
     pub(crate) links: Links,
+    pub(crate) read_back_end: Time,
     /// The JSON pointers that matched no successful response, each with its error message.
     pub(crate) unmatched_pointers: Vec<(String, String)>,
 }
@@ -93,6 +97,7 @@ impl Findings {
         declared
             .iter()
             .for_each(|it| findings.add_rounds(it, config, &timeline.describe_limit(limit)));
+        declared.iter().for_each(|it| findings.add_losses(it));
         let cluster = run.cluster();
         for (command, suite) in cluster.suites() {
             let title = format!("{} on {}", command.title, run.roster.name(command.node));
@@ -142,14 +147,39 @@ impl Findings {
     fn add_results(&mut self, declared: &DeclaredWorkload) {
         self.unmatched_pointers = declared.unmatched_pointers();
         for (name, reuse) in declared.check_ids() {
-            let topic = Topic::UniqueIds(name);
-            let Some(failure) = reuse else {
+            let topic = Topic::UniqueIds(name.clone());
+            let Some(mut failure) = reuse else {
                 self.passed.push(topic);
                 continue;
             };
+            failure.sentence += &format!(" {}", describe_waiver(&name));
             let failure = LateFailure { property: "workload", cause: String::new(), failure };
             self.suspects
                 .push(Suspect { warns: false, ..Suspect::new(topic, failure, String::new()) });
+        }
+    }
+
+    /// Adds what the awaited read-backs show. An outage explains a failed read, so it comes first.
+    fn add_losses(&mut self, declared: &DeclaredWorkload) {
+        let state = declared.read_backs.borrow();
+        self.read_back_end = state.time;
+        for (name, field) in &state.checked {
+            if !state
+                .losses
+                .iter()
+                .any(|it| it.operation == *name && (it.field.is_empty() || it.field == *field))
+            {
+                self.passed.push(Topic::Durable(name.clone(), field.clone()));
+            }
+        }
+        for Loss { operation, field, reason, message, witnesses, .. } in state.losses.clone() {
+            let sentence = format!(
+                "{message}; without faults, all such writes are read back. {}",
+                describe_waiver(&operation)
+            );
+            let failure = PropertyFailure::new(reason, sentence).with_witnesses(witnesses);
+            let failure = LateFailure { property: "workload", cause: operation.clone(), failure };
+            self.suspects.push(Suspect::new(Topic::Durable(operation, field), failure, message));
         }
     }
 
@@ -209,6 +239,12 @@ impl Findings {
     }
 }
 
+fn describe_waiver(operation: &str) -> String {
+    format!(
+        "If this data is meant to be volatile, set `config.operations.{operation}.read_back = \"\"`."
+    )
+}
+
 /// Returns how long the run has been calm at its end, with all nodes up.
 fn final_window(run: &Run, plan: &Plan, timeline: &Timeline) -> Span {
     let is_impaired = |node| {
@@ -248,6 +284,9 @@ impl Suspect {
             _ if !self.warns => return,
             Topic::Request(..) | Topic::Operation(..) => {
                 (Waiver::StopsSucceeding, ", also without faults")
+            }
+            Topic::Durable(..) => {
+                (Waiver::VolatileWrites, "; the run without faults does no better")
             }
             _ => (Waiver::FailsWithoutFaults, "; the run fails without faults too"),
         };

@@ -9,6 +9,7 @@ mod protobuf;
 mod streams;
 
 pub(crate) use frames::Frames;
+pub(crate) use http2::STATUSES as GRPC_STATUSES;
 pub(crate) use squall::log_line::without_timestamp;
 pub(crate) use streams::{Labels, Streams};
 

@@ -5,10 +5,10 @@ use super::{Operation, Program, Service, Shared};
 use crate::address::{address_of, connection_id, connection_owner};
 use crate::client::http::ParseError;
 use crate::client::{BuiltInClient, Outcome};
+use crate::config::LOCAL_HOSTS;
 use crate::config::kind_of;
 use crate::preview;
 use crate::process::Process;
-use crate::redirect::LOCAL_HOSTS;
 use crate::workloads::declared::Hop;
 use crate::workloads::{DeclaredWorkload, WorkloadModel};
 use squall::prelude::{Context, NodeId, Process as ClientProcess, Request};
@@ -22,13 +22,16 @@ type Encoded = (Hop, Vec<u8>);
 pub(super) struct Connections {
     pub(super) client: &'static dyn BuiltInClient,
     port: u16,
-    /// The open connection of each client process.
-    ids: VecMap<ClientProcess, ClientId>,
+    /// The open connection of each client process, by port and by whether it is for gRPC.
+    ids: VecMap<(ClientProcess, u16, bool), ClientId>,
     open: VecMap<ClientId, Connection>,
 }
 
 #[derive(Default)]
 struct Connection {
+    port: u16,
+    /// Whether the client closes the connection now, since it will not use it again.
+    is_finished: bool,
     is_established: bool,
     /// Requests without a response, oldest first.
     pending: VecDeque<Request<Service>>,
@@ -71,7 +74,8 @@ impl Connections {
             respond::<Service>(cx, &request, Outcome::Refused);
             return inputs;
         };
-        let (id, connection) = self.connect(request.process, shared, &mut inputs);
+        let (id, connection) =
+            self.connect((request.process, self.port, false), shared, &mut inputs);
         connection.pending.push_back(request);
         inputs.push(Input::Client(id, ClientAction::Send(bytes)));
         inputs
@@ -85,7 +89,10 @@ impl Connections {
         shared: &Shared,
     ) -> Vec<Input> {
         let mut inputs = Vec::new();
-        let (id, connection) = self.connect(request.process, shared, &mut inputs);
+        let declaration = shared.declared.as_ref().map(|it| it.declaration(request));
+        let port = declaration.and_then(|it| it.destination()).map_or(self.port, |it| it.1);
+        let key = (request.process, port, declaration.is_some_and(|it| it.grpc.is_some()));
+        let (id, connection) = self.connect(key, shared, &mut inputs);
         (connection.declared, connection.hop) = (Some(request.clone()), hop);
         inputs.push(Input::Client(id, ClientAction::Send(bytes)));
         inputs
@@ -94,7 +101,7 @@ impl Connections {
     /// Returns the connection for the next request of `process`, and adds the inputs that open it.
     fn connect(
         &mut self,
-        process: ClientProcess,
+        key @ (process, port, _): (ClientProcess, u16, bool),
         shared: &Shared,
         inputs: &mut Vec<Input>,
     ) -> (ClientId, &mut Connection) {
@@ -102,21 +109,21 @@ impl Connections {
         // if that request is a declared operation or a fault has dropped the connection.
         let is_abandoned =
             |it: &Connection| it.declared.is_some() || it.is_dropped && !it.pending.is_empty();
-        if let Some(id) = self.ids.get(&process).copied()
+        if let Some(id) = self.ids.get(&key).copied()
             && self.open.get(&id).is_some_and(is_abandoned)
         {
-            self.ids.remove(&process);
+            self.ids.remove(&key);
             self.open.remove(&id);
             inputs.push(Input::Client(id, ClientAction::Reset));
         }
-        let id = *self.ids.entry(process).or_insert_with(|| {
+        let id = *self.ids.entry(key).or_insert_with(|| {
             let client = NodeId::client(process.client - 1);
             let id = connection_id(client, shared.next_connection_number());
             let from = address_of(client);
-            inputs.push(Input::Client(id, ClientAction::Connect { from, port: self.port }));
+            inputs.push(Input::Client(id, ClientAction::Connect { from, port }));
             id
         });
-        (id, self.open.entry(id).or_default())
+        (id, self.open.entry(id).or_insert_with(|| Connection { port, ..Connection::default() }))
     }
 
     /// Removes the connections of `client`, and returns the tracer inputs that reset them.
@@ -151,14 +158,18 @@ impl Connections {
                 connection.deliver_responses(cx, self.client, process, shared);
                 redirect = connection.take_redirect();
                 connection.check_unsolicited(self.client, process);
-                if connection.is_closing {
+                if connection.is_closing || connection.is_finished {
                     self.ids.retain(|_, other| other != id);
+                }
+                if connection.is_finished {
+                    self.open.remove(id);
+                    process.queue_inputs(vec![Input::Client(*id, ClientAction::Close)]);
                 }
             }
             _ => {
                 connection.is_closed = true;
                 if !connection.is_established {
-                    cx.note(format_args!("port {} refuses the connection", self.port));
+                    cx.note(format_args!("port {} refuses the connection", connection.port));
                 }
                 connection.deliver_responses(cx, self.client, process, shared);
                 redirect = connection.take_redirect();
@@ -235,7 +246,8 @@ impl Connection {
             self.is_closing = true;
             return;
         };
-        let mut outcome = match declared.decode(client, request, &self.received, self.is_closed) {
+        let received = declared.convert(request, &self.received);
+        let mut outcome = match declared.decode(client, request, &received, self.is_closed) {
             Ok((outcome, is_reusable)) => {
                 self.is_closing |= !is_reusable;
                 outcome
@@ -245,12 +257,13 @@ impl Connection {
             Err(ParseError::Incomplete) if self.is_established => Outcome::Unknown,
             Err(ParseError::Incomplete) => Outcome::RetryElsewhere,
         };
-        let response = std::mem::take(&mut self.received);
+        let response = received.into_owned();
+        self.received = Vec::new();
         if matches!(outcome, Outcome::Unknown) {
             // Requests name the host `localhost`, without a port.
             let is_own_server = |host: &str, port| {
                 (LOCAL_HOSTS.contains(&host) || host == kind_of(process.id, &process.run.roster))
-                    && (port == 80 || Some(port) == process.run.client_port(process.id))
+                    && [80, self.port].contains(&port)
             };
             self.redirected =
                 declared.follow_redirect(request, &response, &self.hop, &is_own_server);
@@ -273,6 +286,9 @@ impl Connection {
             let problem = format!("answered `{operation}` with `{response}`; expected {expected}");
             process.reject_response(problem, !declared.has_succeeded(request));
         }
+        // After an unknown outcome, the client continues as a new process with a new connection.
+        let is_replaced = matches!(outcome, Outcome::Unknown) && !declared.has_old_rules.get();
+        self.is_finished = is_replaced || declared.declaration(request).grpc.is_some();
         respond::<WorkloadModel>(cx, request, declared.end_attempt(request, outcome));
         self.declared = None;
     }

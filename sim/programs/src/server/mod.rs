@@ -113,7 +113,7 @@ impl Protocol for Programs {
         request: Request<Service>,
         cluster: &Cluster<'_>,
     ) -> (NodeId, Message) {
-        (target_node(config, request.process.client, cluster), Message::Ask(request))
+        (target_node(config, None, request.process.client, cluster), Message::Ask(request))
     }
 
     fn answer(message: Message) -> Option<Reply<Service>> {
@@ -185,15 +185,23 @@ pub(crate) fn declared_properties<P: ServerProtocol>() -> Properties<P> {
 }
 
 /// Returns the node that receives the next request of `client`. Clients are numbered from 1.
-pub(crate) fn target_node(config: &Config, client: u32, cluster: &Cluster<'_>) -> NodeId {
-    let kind = config.target_kind();
+pub(crate) fn target_node(
+    config: &Config,
+    kind: Option<&str>,
+    client: u32,
+    cluster: &Cluster<'_>,
+) -> NodeId {
+    let kind = kind.or(config.target_kind());
     let members = kind.map_or(&[][..], |kind| cluster.members(kind));
     if members.is_empty() {
         cluster.last_responder().unwrap_or_else(|| cluster.any())
     } else if config.client == Client::Lines {
         members[(client as usize - 1) % members.len()]
     } else {
-        cluster.last_responder().unwrap_or_else(|| cluster.any_of(kind.unwrap_or_default()))
+        cluster
+            .last_responder()
+            .filter(|node| members.contains(node))
+            .unwrap_or_else(|| cluster.any_of(kind.unwrap_or_default()))
     }
 }
 
@@ -219,6 +227,7 @@ impl<P: ServerProtocol> ProgramProtocol for P {
             ("programs.KIND.limits", config_key_docs::<config::Limits>()),
             ("programs.KIND.ready", config_key_docs::<config::Ready>()),
             ("programs.KIND.roles.ROLE", config_key_docs::<config::Role>()),
+            ("session", config_key_docs::<config::Session>()),
             ("setup", config_key_docs::<config::Setup>()),
             ("drivers", config_key_docs::<config::Driver>()),
             ("final_checks", config_key_docs::<config::FinalCheck>()),

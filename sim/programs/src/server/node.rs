@@ -158,8 +158,16 @@ impl Program {
         };
         let inputs = match &mut self.clients {
             ClientTransport::BuiltIn(connections) => {
-                let bytes = declared.encode(connections.client, request, &args);
-                cx.note(format_args!("sends {}", preview::describe(&bytes)));
+                let bytes = match declared.encode(connections.client, request, &args) {
+                    Ok(bytes) => bytes,
+                    Err(problem) => {
+                        return self
+                            .process
+                            .run
+                            .abort(&format!("cannot send `{}`: {problem}", request.operation()));
+                    }
+                };
+                cx.note(format_args!("sends {}", declared.describe(request, &bytes)));
                 connections.send_declared(request, (Default::default(), bytes), &self.shared)
             }
             ClientTransport::Lines(requests) => {

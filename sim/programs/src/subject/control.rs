@@ -34,7 +34,9 @@ pub(super) fn judge(
     check_pointers(plan, &findings, run)?;
     // The workload of a control must end when that of the run did, so that both try the operations
     // on a similar state. All other suspects need a control with a longer calm.
-    let is_declared = |it: &Suspect| matches!(it.topic, Topic::Operation(..) | Topic::UniqueIds(_));
+    let is_declared = |it: &Suspect| {
+        matches!(it.topic, Topic::Operation(..) | Topic::UniqueIds(_) | Topic::Durable(..))
+    };
     let (declared, others): (Vec<_>, Vec<_>) = findings.suspects.drain(..).partition(is_declared);
     for (suspects, length) in
         [(declared, Span::ZERO), (others, outcome.simulated.since(Time::ZERO))]
@@ -75,6 +77,7 @@ fn judge_suspects(
 ) -> Result<(), PlanError> {
     let round_of = |it: &Suspect| match &it.topic {
         Topic::Operation(name, _, start) => Some((name.clone(), *start)),
+        Topic::Durable(..) => Some((String::new(), findings.read_back_end)),
         _ => None,
     };
     let rounds: Vec<_> = suspects.iter().filter_map(round_of).collect();

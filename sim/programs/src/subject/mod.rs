@@ -2,6 +2,7 @@
 
 mod checksums;
 mod control;
+pub(crate) mod derivation;
 mod detectors;
 mod inspect;
 mod load_generators;
@@ -43,7 +44,10 @@ const STARTUP_EVENTS: u64 = 400;
 /// is simulated in Rust.
 const EVENT_COST: u64 = 25;
 /// The keys of `[config]` that apply to the whole run. A restart fault cannot override them.
-const RUN_KEYS: [&str; 10] = [
+const RUN_KEYS: [&str; 13] = [
+    "api",
+    "protos",
+    "session",
     "from_host",
     "needs",
     "slow",
@@ -80,12 +84,15 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             config[project::SOURCE_KEY] = source.into();
             return Ok((scenario, config));
         }
+        derivation::require_derived(document)?;
         if let Some(subject) = P::WORKLOAD_SUBJECT
             && ["workload", "operations", "operations_from"]
                 .iter()
                 .any(|key| document.has_key(&["config", key]))
         {
-            let load = |it: &Document| subject.typed(&declared::with_default_clients(it)?);
+            let load = |it: &Document| {
+                subject.typed(&declared::with_inline_protos(declared::with_default_clients(it)?)?)
+            };
             return declared::with_source_operations(document, load);
         }
         let (mut scenario, untyped) = self.0.typed(document)?;

@@ -49,7 +49,8 @@ impl Protocol for Workloads {
         request: Request<WorkloadModel>,
         cluster: &Cluster<'_>,
     ) -> (NodeId, Message) {
-        let to = target_node(config, request.process.client, cluster);
+        let kind = request.operation().call().and_then(|call| call.server.as_deref());
+        let to = target_node(config, kind, request.process.client, cluster);
         (to, Message::from_workload_request(request))
     }
 
@@ -80,7 +81,7 @@ impl ServerProtocol for Workloads {
     fn complete_draft(shared: &Shared, draft: Operation) -> Operation {
         let Operation::Draft(draft) = draft else { return draft };
         if let Some(declared) = &shared.declared {
-            return declared.generate(draft).into();
+            return declared.next_call(draft).into();
         }
         shared.generator.as_ref().expect("the plan has a workload").complete(draft)
     }

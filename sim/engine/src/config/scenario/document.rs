@@ -78,12 +78,13 @@ impl Document {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text); // some editors add a BOM
         // Multi-line strings, such as scripts, must not depend on the editor's line endings.
         let text = &text.replace("\r\n", "\n");
-        let root = tree::parse(text, 0).map_err(|(message, offset)| ScenarioError {
+        let mut root = tree::parse(text, 0).map_err(|(message, offset)| ScenarioError {
             name: name.to_string(),
             position: Some(Position::from_offset(text, offset)),
             message,
             help: None,
         })?;
+        super::derived::merge(&mut root);
         let source = ValueSource { name: name.to_string(), text: Some(text.to_string()) };
         Ok(Document { sources: Arc::new(vec![source]), root })
     }

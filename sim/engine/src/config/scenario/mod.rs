@@ -2,6 +2,7 @@
 
 pub mod bound;
 pub mod budget;
+mod derived;
 pub mod document;
 pub mod error;
 pub mod protocol_info;

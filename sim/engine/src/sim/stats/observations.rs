@@ -26,6 +26,9 @@ pub struct Observations {
     pub reached_services: Vec<(String, bool)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stuck_links: Vec<StuckLink>,
+    /// How many acknowledged writes were read back, if operations are derived or have `read_back`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checked_writes: Option<u64>,
     /// Empty unless an assertion failed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<ObservedFailure>,

@@ -42,8 +42,21 @@ pub(super) struct Record {
     pub(super) inputs: Args,
     /// The ids of the calls that `inputs` come from.
     pub(super) sources: Vec<u64>,
+    /// The record indices of the calls whose resources this one addresses, without their ancestors.
+    pub(super) targets: Vec<usize>,
+    /// `targets`, and the calls whose results led to those.
+    pub(super) ancestors: Vec<usize>,
+    pub(super) session: u32,
+    /// False if the call lacked a result or a login.
+    pub(super) was_sent: bool,
+    /// Whether derived operations leave the resource of this call alone, so that it is read back.
+    pub(super) is_reserved: bool,
+    /// Whether the resource of this call has been deleted, or was not found.
+    pub(super) is_gone: bool,
+    /// The last path segment of the response's `Location`.
+    pub(super) location: Option<String>,
     pub(super) start: Time,
-    end: Option<Time>,
+    pub(super) end: Option<Time>,
     /// The number of attempts that may have taken effect.
     attempts: u32,
     has_failed: bool,
@@ -57,8 +70,8 @@ pub(super) struct Record {
     pub(super) event: EventId,
     /// The start of the latest response that was no success.
     pub(super) error: Option<String>,
-    /// The status of the latest response, if it was a 4xx.
-    pub(super) rejection: Option<u16>,
+    /// The status of the latest response, or 0.
+    pub(super) status: u16,
 }
 
 fn now() -> Time {
@@ -126,6 +139,7 @@ impl DeclaredWorkload {
         if index == next {
             let record = self.create_record(journal, request, note);
             journal.records.push(record);
+            self.reserve(journal, index);
         }
         let record = &mut journal.records[index];
         if record.has_failed {
@@ -146,46 +160,42 @@ impl DeclaredWorkload {
         note: &mut dyn FnMut(String),
     ) -> Record {
         let call = call_of(request).clone();
-        let (mut inputs, mut sources) = (Args::new(), Vec::new());
-        let mut has_failed = journal.is_closed && !call.is_final();
-        for (name, arg) in &call.args {
-            let Arg::Result { of, id } = arg else { continue };
-            let (_, pointer) =
-                self.declarations[&call.name].args[name].source().unwrap_or_default();
-            let records = journal.successes(of).iter().rev().map(|index| &journal.records[*index]);
-            let mut values = records.filter_map(|record| {
-                let value = record.result.as_ref()?.value.pointer(pointer)?;
-                (!value.is_null()).then_some((record.call.id, value))
-            });
-            let mut found = values.clone().find(|(source, _)| source == id);
-            if call.reads_back != Some(*id) {
-                found = found.or_else(|| values.next());
-            }
-            if let Some((source, value)) = found {
-                note(format!("{name}={}", preview::shorten(&value.to_string())));
-                inputs.insert(name.clone(), value.clone());
-                sources.push(source);
-            } else {
-                note(format!("is not sent, because there is no result `{of}{pointer}`"));
-                has_failed = true;
-            }
-        }
-        Record {
+        let mut record = Record {
             process: request.process,
+            session: call.session.unwrap_or(self.session_of(request.process.client)),
+            was_sent: !journal.is_closed || call.is_final(),
             call,
-            inputs,
-            sources,
+            inputs: Args::new(),
+            sources: Vec::new(),
+            targets: Vec::new(),
+            ancestors: Vec::new(),
+            is_reserved: false,
+            is_gone: false,
+            location: None,
             start: now(),
-            end: has_failed.then(now),
+            end: None,
             attempts: 0,
-            has_failed,
+            has_failed: false,
             result: None,
             whole_result: None,
             other_result: None,
             event: EventId::BEGINNING,
             error: None,
-            rejection: None,
+            status: 0,
+        };
+        record.error =
+            self.begin_in_session(record.session, &record.call.name, record.call.id).err();
+        let missing = self.resolve_inputs(journal, &mut record).err();
+        for (name, value) in &record.inputs {
+            note(format!("{name}={}", preview::shorten(&value.to_string())));
         }
+        if let Some(reason) =
+            record.error.clone().or(missing.map(|it| format!("there is no result `{it}`")))
+        {
+            note(format!("is not sent, because {reason}"));
+            record.was_sent = false;
+        }
+        Record { has_failed: !record.was_sent, end: (!record.was_sent).then(now), ..record }
     }
 
     /// Records the outcome of an attempt, and returns the outcome that the client gets.
@@ -210,6 +220,7 @@ impl DeclaredWorkload {
                 (record.result, record.end) = (Some(result), Some(now()));
                 record.event = squall::current().map_or(EventId::BEGINNING, |it| it.event);
                 journal.successes.entry(record.call.name.clone()).or_default().push(index);
+                self.complete_step(record.session, record.call.id);
                 if record.call.twice && can_retry {
                     return Outcome::RetryElsewhere;
                 }
@@ -238,14 +249,20 @@ impl DeclaredWorkload {
     }
 
     pub(crate) fn record_error(&self, request: &Request<WorkloadModel>, response: &[u8]) {
-        self.journal.borrow_mut().record_of(request).error = Some(preview::describe(response));
+        let (mut journal, error) = (self.journal.borrow_mut(), preview::describe(response));
+        let record = journal.record_of(request);
+        if self.is_step(&record.call.name) {
+            self.session(record.session).error =
+                Some(format!("`{}` got {error}", record.call.name));
+        }
+        record.error = Some(error);
     }
 
     /// Returns true if a call of the operation was sent, and got neither a result nor a 4xx.
     pub(crate) fn has_server_failure(&self, name: &str) -> bool {
         let journal = self.journal.borrow();
         let mut sent = journal.records.iter().filter(|it| it.call.name == name && it.attempts > 0);
-        sent.any(|it| it.result.is_none() && it.rejection.is_none())
+        sent.any(|it| it.result.is_none() && !(400..500).contains(&it.status))
     }
 
     pub(crate) fn has_success(&self, name: &str) -> bool {

@@ -1,7 +1,7 @@
 //! One invocation of a declared operation, and its result.
 
 use crate::client::LineModel;
-use crate::config::is_default;
+use crate::config::{is_default, plain_text};
 use crate::preview;
 use crate::workloads::model::{Answer, Operation, WorkloadModel};
 use crate::workloads::wire;
@@ -11,11 +11,12 @@ use squall::check_histories::{GrowingSetAnswer, GrowingSetOp};
 use squall::prelude::Request;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
+use std::hash::{Hash, Hasher};
 
 /// The arguments that are sent with a call, including those of its model operation.
 pub(crate) type Args = Map<String, Value>;
 
-#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Call {
     pub(crate) name: String,
@@ -31,6 +32,19 @@ pub(crate) struct Call {
     /// If this call is a final read, the id of the earlier call whose write it must observe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) reads_back: Option<u64>,
+    /// The kind of node that gets the call, if the operation has `server`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) server: Option<String>,
+    /// The session in which the call is made, if that is not the one of its client.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) session: Option<u32>,
+}
+
+/// Omits the fields that release 0.1.4 lacked, so that its plans keep their digests.
+impl Hash for Call {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.name, self.id, &self.model, &self.args, self.twice, self.reads_back).hash(state);
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -121,11 +135,6 @@ pub(super) fn model_args(operation: &Operation) -> Args {
     let Value::Object(mut args) = wire::encode(operation) else { return Args::new() };
     args.retain(|name, _| name != "id" && name != "op");
     args
-}
-
-/// Formats a value as JSON, but a string without its quotes.
-pub(super) fn plain_text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_string)
 }
 
 impl From<Call> for Operation {

@@ -2,11 +2,12 @@
 
 use super::DeclaredWorkload;
 use super::call::{Arg, Call, model_name};
-use crate::config::Argument;
+use crate::config::{Argument, expand};
 use crate::server::Service;
 use crate::workloads::generator::Draft;
 use crate::workloads::model::Operation;
 use crate::workloads::{Generator, Workload};
+use serde_json::Value;
 use squall::check_histories::CounterOp;
 use squall::engine::processes::REFUSABLE_CLASS;
 use squall::engine::stream::StreamKind;
@@ -60,8 +61,88 @@ fn draw_integer(random: &mut Stream, low: i64, high: i64) -> i64 {
     boundary.saturating_add(offset).clamp(low, high)
 }
 
+/// The placeholders of a `text` argument.
+pub(super) const TEXT_PLACEHOLDERS: [&str; 3] = ["number", "letters", "uuid"];
+
+fn fill_text(pattern: &str, number: u64) -> String {
+    expand(pattern, &mut |name| match name {
+        "letters" => {
+            (0..7).map(|place| char::from(b'a' + (number / 26_u64.pow(place) % 26) as u8)).collect()
+        }
+        "uuid" => format!("00000000-0000-4000-8000-{number:012x}"),
+        _ => number.to_string(),
+    })
+}
+
+/// Returns a value of an argument for the trial of an API description. `number` makes it unique.
+pub(crate) fn example_value(argument: &Argument, number: u64) -> Value {
+    let (low, high) = argument.bounds().unwrap_or_default();
+    match argument {
+        Argument::Key => Key(0).to_string().into(),
+        Argument::Unique => (FIRST_FINAL_ID + number).into(),
+        Argument::Range(_) => 1.clamp(low, high).into(),
+        Argument::Choice(values) => values.first().cloned().unwrap_or_default(),
+        Argument::Size(_) => "x".repeat(8.clamp(low, high) as usize).into(),
+        Argument::Text(pattern) => fill_text(pattern, FIRST_FINAL_ID + number).into(),
+        Argument::Result(_) => Value::Null,
+    }
+}
+
 impl DeclaredWorkload {
-    pub(crate) fn generate(&self, draft: Draft) -> Call {
+    /// Returns a client's next call: a step of its session, a call that creates the data for the
+    /// drawn operation, or that operation itself.
+    pub(crate) fn next_call(&self, mut draft: Draft) -> Call {
+        const RECENT_MAX: usize = 32;
+        let session = self.session_of(draft.client);
+        // Only the first client logs a shared session in.
+        if let Some(step) = self.remaining_steps(session).next().filter(|_| session == draft.client)
+        {
+            return self.generate_latest(Draft { kind: self.kind_of(step), ..draft });
+        }
+        let mut call = self.generate(draft);
+        if self.is_step(&call.name) {
+            draft.kind = self.enabled[draft.seed as usize % self.enabled.len()];
+            call = self.generate(draft);
+        }
+        if self.codec.session.is_none() && !self.declarations[&call.name].derived {
+            return call;
+        }
+        let journal = &self.journal.borrow();
+        for _ in 0..self.declarations.len() {
+            let mut sources = self.result_arguments(&call).into_iter().map(|it| it.1);
+            let missing =
+                sources.find(|of| self.usable(journal, of, &call.name, session).next().is_none());
+            let Some(kind) =
+                missing.map(|it| self.kind_of(it)).filter(|it| self.enabled.contains(it))
+            else {
+                break;
+            };
+            call = self.generate(Draft { kind, ..draft });
+        }
+        let mut random = Stream::named(draft.seed.into(), StreamKind::Workload, "sources");
+        for arg in call.args.values_mut() {
+            if let Arg::Result { of, id } = arg {
+                let age = draw_log_uniform(&mut random, RECENT_MAX as u64) as usize;
+                let chosen = self.usable(journal, of, &call.name, session).take(age + 1).last();
+                *id = chosen.map_or(0, |index| journal.records[index].call.id);
+            }
+        }
+        call
+    }
+
+    /// Returns a call that is sent once, and whose arguments get the latest results.
+    pub(super) fn generate_latest(&self, draft: Draft) -> Call {
+        let mut call = Call { twice: false, ..self.generate(draft) };
+        for arg in call.args.values_mut() {
+            if let Arg::Result { id, .. } = arg {
+                // No call has this id.
+                *id = 0;
+            }
+        }
+        call
+    }
+
+    fn generate(&self, draft: Draft) -> Call {
         let (name, declaration) =
             self.declarations.iter().nth(draft.kind).expect("kinds are declarations");
         let mut random = Stream::named(draft.seed.into(), StreamKind::Workload, "call");
@@ -102,7 +183,7 @@ impl DeclaredWorkload {
             Some(call) if call.reads_back.is_some() => return Call { id: value, ..call.clone() },
             Some(_) if operation.class() == REFUSABLE_CLASS => {
                 let kind = self.enabled[index % self.enabled.len()];
-                return Call { twice: false, ..self.generate(Draft { kind, ..draft }) };
+                return Call { twice: false, ..self.next_call(Draft { kind, ..draft }) };
             }
             Some(call) => {
                 let model = match operation.modelled() {
@@ -137,6 +218,7 @@ impl DeclaredWorkload {
                     unique += UNIQUE_STEP;
                     (unique - UNIQUE_STEP).into()
                 }
+                Argument::Text(pattern) => fill_text(pattern, id).into(),
                 Argument::Range(_) => draw_integer(random, low, high).into(),
                 Argument::Choice(values) => {
                     values[random.below(values.len() as u64) as usize].clone()
@@ -152,8 +234,9 @@ impl DeclaredWorkload {
             })
         };
         let args = self.declarations[name].args.iter().map(|(name, it)| (name.clone(), draw(it)));
+        let server = self.declarations[name].destination().map(|(kind, _)| kind.to_string());
         let (name, args) = (name.to_string(), args.collect());
-        Call { name, id, model: None, args, twice: false, reads_back: None }
+        Call { name, id, model: None, args, twice: false, reads_back: None, server, session: None }
     }
 
     /// Picks an operation's size range for this run: the lower part, the upper part or all.

@@ -1,126 +1,39 @@
-//! Encodes declared operations as HTTP requests, and interprets the responses.
+//! Interprets the HTTP responses to declared operations.
 
 use super::DeclaredWorkload;
-use super::call::{Args, Call, call_of, model_name, plain_text};
+use super::call::{Call, call_of, model_name};
 use crate::client::Outcome;
 use crate::client::http::Response;
-use crate::config::{Argument, Declaration, expand};
-use crate::http1::{Decoder, Part};
-use crate::redirect::{MAX_HOPS, Redirect};
+use crate::config::Argument;
 use crate::workloads::model::{Answer, Operation, WorkloadModel};
 use serde_json::{Value, json};
 use squall::prelude::Request;
 
-fn percent_encode(value: &Value) -> String {
-    let mut text = String::new();
-    for byte in plain_text(value).bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            text.push(byte.into());
-        } else {
-            text += &format!("%{byte:02X}");
-        }
-    }
-    text
-}
-
-/// Formats a value as JSON, but omits a string's quotes, which the template supplies.
-fn escape_json(value: &Value) -> String {
-    let text = value.to_string();
-    if value.is_string() { text[1..text.len() - 1].to_string() } else { text }
-}
-
-fn escape_xml(value: &Value) -> String {
-    let entities =
-        [('&', "&amp;"), ('<', "&lt;"), ('>', "&gt;"), ('"', "&quot;"), ('\'', "&apos;")];
-    entities.into_iter().fold(plain_text(value), |text, (char, entity)| text.replace(char, entity))
-}
-
-/// Returns the function that escapes the arguments in a body of this type.
-fn escape_for(content_type: &str) -> fn(&Value) -> String {
-    match content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase() {
-        name if name.contains("x-www-form-urlencoded") => percent_encode,
-        name if name.contains("json") => escape_json,
-        name if name.ends_with("/xml") || name.ends_with("+xml") => escape_xml,
-        _ => plain_text,
-    }
-}
-
-/// How far a declared request has been redirected.
-#[derive(Default)]
-pub(crate) struct Hop {
-    count: u32,
-    /// The target that replaces the declared one.
-    target: Option<String>,
-    /// Whether a `303` has turned the request into a `GET`. The original may have taken effect.
-    pub(crate) is_see_other: bool,
-}
-
 impl DeclaredWorkload {
-    /// If `received` redirects within the server, returns the next hop and its request. A `301` or
-    /// `302` is followed only for a `GET`, because it does not say whether a write took effect.
-    pub(crate) fn follow_redirect(
-        &self,
-        request: &Request<WorkloadModel>,
-        received: &[u8],
-        hop: &Hop,
-        is_own_server: &dyn Fn(&str, u16) -> bool,
-    ) -> Option<(Hop, Vec<u8>)> {
-        let Declaration { http, succeeds, fails, absent, .. } =
-            &self.declarations[&call_of(request).name];
-        let Ok(Some(Part::Head(head))) = Decoder::for_responses().next(&mut &*received) else {
-            return None;
-        };
-        let is_listed = [succeeds, fails, absent].iter().any(|it| it.contains(&head.status));
-        if head.location.is_none() || is_listed || hop.count == MAX_HOPS || self.has_old_rules.get()
+    /// Updates a call's record and its session. Returns false if a capture has found nothing.
+    fn observe(&self, request: &Request<WorkloadModel>, response: &Response) -> bool {
+        let (journal, status) = (&mut *self.journal.borrow_mut(), response.status);
+        let (record, name) = (journal.record_of(request), &call_of(request).name);
+        let (declaration, session) = (&self.declarations[name], record.session);
+        (record.status, record.location) =
+            (status, response.location_id().or(record.location.take()));
+        if (matches!(status, 404 | 410)
+            || declaration.line().starts_with("DELETE ") && declaration.accepts(status))
+            && let Some(&target) = record.targets.first()
         {
-            return None;
+            journal.records[target].is_gone = true;
         }
-        let args = self.journal.borrow_mut().record_of(request).args();
-        let line = expand(http.as_ref()?, &mut |name| percent_encode(&args[name]));
-        let (method, target) = line.split_once(' ')?;
-        let redirect = Redirect::of(&head, hop.target.as_deref().unwrap_or(target))?;
-        let is_see_other = hop.is_see_other || head.status == 303 && method != "GET";
-        if !(redirect.keeps_method || is_see_other || method == "GET")
-            || redirect.server.is_some_and(|(host, port)| !is_own_server(&host, port))
-        {
-            return None;
+        if self.codec.session.is_none() {
+            return true;
         }
-        let next = Hop { count: hop.count + 1, target: Some(redirect.target), is_see_other };
-        let bytes = self.encode_http(request, &args, &next);
-        Some((next, bytes))
-    }
-
-    pub(super) fn encode_http(
-        &self,
-        request: &Request<WorkloadModel>,
-        args: &Args,
-        hop: &Hop,
-    ) -> Vec<u8> {
-        let declaration = &self.declarations[&call_of(request).name];
-        let fill = |template: Option<&String>, escape: fn(&Value) -> String| {
-            expand(template.map_or("", String::as_str), &mut |name| escape(&args[name]))
-        };
-        let line = fill(declaration.http.as_ref(), percent_encode);
-        let (method, target) = line.split_once(' ').unwrap_or_default();
-        let (method, template) =
-            if hop.is_see_other { ("GET", None) } else { (method, declaration.body.as_ref()) };
-        let mut text = format!("{method} {} HTTP/1.1\r\n", hop.target.as_deref().unwrap_or(target));
-        if declaration.header("host").is_none() {
-            text += "Host: localhost\r\n";
+        if status == 401 {
+            self.log_out(session);
         }
-        for (name, value) in &declaration.headers {
-            let value = fill(Some(value), plain_text).replace(char::is_control, " ");
-            text += &format!("{name}: {value}\r\n");
+        let captured = self.session(session).observe(declaration, response);
+        if !declaration.capture.is_empty() && declaration.accepts(status) {
+            self.match_captures(name, captured.as_ref().err(), &response.body);
         }
-        let content_type = declaration.header("content-type");
-        let body = fill(template, content_type.map_or(escape_json, escape_for));
-        if template.is_some() && content_type.is_none() {
-            text += "Content-Type: application/json\r\n";
-        }
-        if template.is_some() || !text.starts_with("GET ") {
-            text += &format!("Content-Length: {}\r\n", body.len());
-        }
-        format!("{text}\r\n{body}").into_bytes()
+        captured.is_ok()
     }
 
     /// Returns true if any declared argument uses a field of the result of the operation `name`.
@@ -128,7 +41,7 @@ impl DeclaredWorkload {
         let arguments = self.declarations.values().flat_map(|it| it.args.values());
         arguments
             .filter_map(Argument::source)
-            .any(|(of, pointer)| of == name && !pointer.is_empty())
+            .any(|(of, pointer)| of == name && !pointer.is_empty() && !pointer.starts_with("/{"))
     }
 
     pub(super) fn decode_http(
@@ -138,17 +51,16 @@ impl DeclaredWorkload {
     ) -> Outcome<Answer> {
         let call = call_of(request);
         let declaration = &self.declarations[&call.name];
-        self.journal.borrow_mut().record_of(request).rejection =
-            (400..500).contains(&response.status).then_some(response.status);
-        if declaration.fails.contains(&response.status) {
-            return Outcome::Refused;
-        }
-        let is_absent = declaration.absent.contains(&response.status);
-        if !is_absent
-            && !declaration.succeeds.contains(&response.status)
-            && !(200..300).contains(&response.status)
-        {
-            return Outcome::Unknown;
+        let (has_captures, status) = (self.observe(request, response), response.status);
+        let is_absent = declaration.absent.contains(&status);
+        if !is_absent && !(declaration.accepts(status) && has_captures) {
+            let is_rejected =
+                declaration.derived && call.model.is_none() && (400..500).contains(&status);
+            return if is_rejected || declaration.fails.contains(&status) {
+                Outcome::Refused
+            } else {
+                Outcome::Unknown
+            };
         }
         let needs_data =
             declaration.result.is_some() || call.model.as_ref().is_some_and(returns_data);
@@ -212,22 +124,5 @@ fn parse_numbers(value: &Value) -> Value {
         Value::String(text) => text.parse::<i64>().map_or_else(|_| value.clone(), Value::from),
         Value::Array(items) => items.iter().map(parse_numbers).collect(),
         _ => value.clone(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn arguments_are_escaped_for_the_content_type() {
-        for (content_type, expected) in [
-            ("application/JSON", r#"a<b&\""#),
-            ("Application/Atom+XML; charset=utf-8", "a&lt;b&amp;&quot;"),
-            ("application/X-WWW-Form-URLEncoded", "a%3Cb%26%22"),
-            ("text/plain; name=a.json", "a<b&\""),
-        ] {
-            assert_eq!(escape_for(content_type)(&json!("a<b&\"")), expected);
-        }
     }
 }

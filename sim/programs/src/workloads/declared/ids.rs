@@ -13,7 +13,11 @@ impl DeclaredWorkload {
     pub(crate) fn check_ids(&self) -> Vec<(String, Option<PropertyFailure>)> {
         let (journal, mut results) = (self.journal.borrow(), Vec::new());
         // An operation that received an id may have deleted its object, and so freed the id.
+        let due = self.list_due(&journal);
         let is_passed_on = |write: &Record| {
+            if self.is_awaited(&write.call.name) {
+                return !due.iter().any(|it| journal.records[it.record].call.id == write.call.id);
+            }
             let mut users = journal.records.iter().filter(|it| it.sources.contains(&write.call.id));
             users.any(|it| !self.is_reader(&it.call.name))
         };
@@ -39,16 +43,18 @@ impl DeclaredWorkload {
 
 /// Returns the arguments with which `reader` reads a write back, if one comes from its result.
 fn read_back_arguments(write: &Record, reader: &Declaration) -> Option<String> {
-    let (args, mut values, mut has_id) = (write.args(), Vec::new(), false);
+    let (args, mut values, mut has_id) = (write.args(), vec![write.session.into()], false);
     for (name, argument) in &reader.args {
         if let Some((_, pointer)) = argument.source().filter(|it| it.0 == write.call.name) {
-            let id = write.result.as_ref()?.value.pointer(pointer).filter(|it| !it.is_null())?;
-            values.push(id.clone());
+            values.push(write.select(pointer)?);
             has_id = true;
         } else {
             values.extend(args.get(name).cloned());
         }
     }
+    // A derived reader can have other names for the ancestors of a resource.
+    values
+        .extend(write.inputs.values().filter(|_| reader.derived && reader.args.len() > 1).cloned());
     has_id.then(|| Value::from(values).to_string())
 }
 

@@ -5,13 +5,18 @@
 
 mod attempts;
 mod call;
+mod codec;
+mod flow_settings;
 mod generator;
 mod http;
 mod ids;
 mod pointers;
 mod properties;
+mod read_backs;
 mod recovery;
+mod resources;
 mod results;
+mod sessions;
 mod settings;
 mod source;
 mod transport;
@@ -19,8 +24,13 @@ mod variation;
 
 pub(crate) use attempts::Attempt;
 pub(crate) use call::{Args, Call, CallResult, call_of};
-pub(crate) use http::Hop;
-pub(crate) use settings::{apply_defaults, validate, validate_plan, with_default_clients};
+pub(crate) use codec::{Codec, Hop, Invocation};
+pub(crate) use generator::example_value;
+pub(crate) use read_backs::Loss;
+pub(crate) use sessions::SessionState;
+pub(crate) use settings::{
+    apply_defaults, validate, validate_plan, with_default_clients, with_inline_protos,
+};
 pub(crate) use source::with_source_operations;
 pub(crate) use variation::Variation;
 
@@ -28,7 +38,8 @@ use super::{Generator, Workload};
 use crate::config::{Client, Config, Declarations};
 use attempts::Journal;
 use squall::engine::plan::Plan;
-use squall::prelude::Time;
+use squall::prelude::{Span, Time};
+use squall::sorted::VecMap;
 use std::cell::{Cell, RefCell};
 
 /// The declared operations of one run.
@@ -45,6 +56,14 @@ pub(crate) struct DeclaredWorkload {
     enabled: Vec<usize>,
     /// Whether a final check gets the history.
     keeps_history: bool,
+    codec: Codec,
+    /// The names of the values that operations capture.
+    captured: Vec<String>,
+    /// The names of the operations that are some `read_back`.
+    readers: Vec<String>,
+    recovery_limit: Span,
+    sessions: RefCell<VecMap<u32, SessionState>>,
+    pub(crate) read_backs: RefCell<read_backs::ReadBacks>,
     journal: RefCell<Journal>,
     schedule: RefCell<recovery::Schedule>,
     pointers: RefCell<pointers::Matches>,
@@ -63,7 +82,14 @@ impl DeclaredWorkload {
         let is_open = mix.is_empty() || plan.varied.iter().any(|(key, _)| key == "workload.mix");
         let names = config.operations.keys().enumerate();
         let enabled = names.filter(|(_, name)| is_open || mix.get(*name) > Some(&0));
+        let enabled = enabled.filter(|(_, name)| !config.is_session_step(name));
         Some(DeclaredWorkload {
+            codec: Codec::new(&config, "".as_ref()).expect("`protos` has been validated"),
+            captured: config.captured_names(),
+            readers: config.operations.values().filter_map(|it| it.read_back.clone()).collect(),
+            recovery_limit: crate::external::recovery_limit(plan).unwrap_or_default(),
+            sessions: RefCell::default(),
+            read_backs: RefCell::default(),
             enabled: enabled.map(|(index, _)| index).collect(),
             declarations: config.operations,
             client: config.client,

@@ -31,13 +31,24 @@ impl DeclaredWorkload {
             record(format!("config.operations.{name}.result"), pointer, body, result.is_some());
         }
         let Some(result) = result else { return };
-        for (user, declaration) in &self.declarations {
+        for (user, declaration) in self.declarations.iter().filter(|it| !it.1.derived) {
             for (argument, source) in &declaration.args {
-                if let Some((_, pointer)) = source.source().filter(|it| it.0 == name) {
+                if let Some((_, pointer)) =
+                    source.source().filter(|it| it.0 == name && !it.1.starts_with("/{"))
+                {
                     let key = format!("config.operations.{user}.args.{argument}");
                     record(key, pointer, result, result.pointer(pointer).is_some());
                 }
             }
+        }
+    }
+
+    /// Records whether the captures of the operation `name` match a successful response.
+    pub(super) fn match_captures(&self, name: &str, problem: Option<&String>, body: &[u8]) {
+        let problem = problem.map(|it| format!("{it}; one body is `{}`", preview::describe(body)));
+        let (mut matches, key) = (self.pointers.borrow_mut(), format!("config.operations.{name}"));
+        if problem.is_none() || !matches.contains_key(&key) {
+            matches.insert(key, problem);
         }
     }
 

@@ -3,15 +3,12 @@
 
 use super::DeclaredWorkload;
 use super::attempts::Record;
-use super::call::{Arg, Call};
-use super::generator::FIRST_FINAL_ID;
 use crate::history::violation;
 use crate::workloads::judge::{self, WorkloadHistory};
 use crate::workloads::model::Operation;
 use squall::check_histories::GrowingSetOp;
 use squall::engine::monitor::HistoryVerdict;
-use squall::engine::stream::StreamKind;
-use squall::prelude::Stream;
+use squall::prelude::PropertyFailure;
 use std::collections::BTreeSet;
 
 impl DeclaredWorkload {
@@ -28,39 +25,23 @@ impl DeclaredWorkload {
                 due.remove(id);
             }
         }
-        let records = journal.records.iter();
+        let records = journal.records.iter().filter(|it| !self.is_awaited(&it.call.name));
         let records = records.filter(|it| it.start < self.calm_start && due.contains(&it.call.id));
         records.filter_map(|record| Some(self.read_back(record)?.into())).collect()
     }
 
     pub(super) fn is_reader(&self, name: &str) -> bool {
-        self.declarations.values().any(|it| it.read_back.as_deref() == Some(name))
-    }
-
-    fn read_back(&self, record: &Record) -> Option<Call> {
-        let write = &record.call;
-        let reader = self.declarations[&write.name].read_back.as_ref()?;
-        let mut random = Stream::named(write.id, StreamKind::Workload, "read back");
-        let mut read = self.draw_arguments(reader, FIRST_FINAL_ID + write.id, &mut random);
-        let model_args = write.model_args();
-        for (name, arg) in &mut read.args {
-            if let Arg::Result { of, id } = arg
-                && *of == write.name
-            {
-                *id = write.id;
-            } else if let Some(value) = record.inputs.get(name).or(model_args.get(name)) {
-                *arg = Arg::Value(value.clone());
-            } else if let Some(same) = write.args.get(name) {
-                *arg = same.clone();
-            }
-        }
-        Some(Call { reads_back: Some(write.id), ..read })
+        self.readers.iter().any(|it| it == name)
     }
 
     pub(crate) fn check(&self, history: &WorkloadHistory) -> HistoryVerdict {
         let journal = self.journal.borrow();
         if let Some(broken) = journal.records.iter().find_map(|it| self.check_call(it, history)) {
             return broken;
+        }
+        if let Some(loss) = self.read_backs.borrow().losses.iter().find(|it| !it.needs_control) {
+            let failure = PropertyFailure::new(loss.reason, format!("{}.", loss.message));
+            return HistoryVerdict::Broken(failure.with_witnesses(loss.witnesses.clone()));
         }
         let verdict = self.workload.map_or(HistoryVerdict::Holds, |it| judge::check(it, history));
         let is_checked_write = |record: &&Record| {
@@ -95,7 +76,8 @@ impl DeclaredWorkload {
             let other = super::results::describe(other);
             ("applied-twice", format!("returned {result}, and {other} when it was repeated"), None)
         } else if result.is_empty() || self.has_old_rules.get() && result.value == false {
-            let index = find(call.reads_back?)?;
+            // A read in an explicit session is awaited, and judged when its time has run out.
+            let index = find(call.reads_back.filter(|_| call.session.is_none())?)?;
             let write = &entries[index];
             let (client, operation, result) = (write.process, &write.operation, write.answer()?);
             let problem =

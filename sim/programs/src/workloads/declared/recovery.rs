@@ -4,7 +4,7 @@
 //! failure. It then gets a last round after `checks.recovers_within`. Only that one is judged.
 
 use super::DeclaredWorkload;
-use super::call::{Arg, Call};
+use super::call::Call;
 use crate::health::{Round, TRIES, Try};
 use crate::workloads::generator::Draft;
 use crate::workloads::judge::WorkloadHistory;
@@ -16,6 +16,9 @@ use std::collections::VecDeque;
 const FIRST_PAUSE: Span = Span::millis(20);
 /// The pause before each try of a last round. It is that of the external client.
 const LAST_PAUSE: Span = Span::millis(500);
+
+/// The session in which operations are tried.
+const SESSION: u32 = 1;
 
 #[derive(Clone, Copy)]
 enum Stage {
@@ -38,8 +41,11 @@ pub(super) struct Schedule {
 }
 
 impl DeclaredWorkload {
-    /// Makes a control repeat the last rounds of another run, and no others.
+    /// Makes a control repeat the last rounds of another run, and no others. A round without a name
+    /// stands for the read-backs.
     pub(crate) fn schedule_rounds(&self, rounds: &[(String, Time)]) {
+        let (read_backs, rounds): (Vec<_>, Vec<_>) = rounds.iter().partition(|it| it.0.is_empty());
+        self.read_backs.borrow_mut().time = read_backs.first().map_or(Time::ZERO, |it| it.1);
         let rounds = rounds.iter().map(|(name, start)| (name.clone(), Stage::Last(*start)));
         self.schedule.borrow_mut().rounds = Some(rounds.collect());
     }
@@ -53,6 +59,9 @@ impl DeclaredWorkload {
         history: &WorkloadHistory,
         cx: TryContext,
     ) -> Option<(Time, Call)> {
+        if let Some(read) = self.next_read_back(history, cx) {
+            return Some(read);
+        }
         let Schedule { rounds, tries, steps, began, last_rounds } =
             &mut *self.schedule.borrow_mut();
         let rounds = rounds.get_or_insert_with(|| self.first_rounds(history, cx));
@@ -83,16 +92,25 @@ impl DeclaredWorkload {
         };
         if began.is_none() {
             *began = Some(at);
-            self.add_steps(name, &mut Vec::new(), steps);
+            // A login before each try could exceed a rate limit, and costs a password hash.
+            if self.is_step(name) || tries.is_empty() && matches!(stage, Stage::Last(_)) {
+                self.log_out(SESSION);
+            }
+            steps.extend(self.remaining_steps(SESSION).cloned());
+            if !self.is_step(name) {
+                self.add_steps(name, &mut Vec::new(), steps);
+            }
         }
-        Some((at, self.generate_try(&steps.pop_front()?, cx.client, index)))
+        let session = self.codec.session.as_ref().map(|_| SESSION);
+        Some((at, Call { session, ..self.generate_try(&steps.pop_front()?, cx.client, index) }))
     }
 
     /// Returns a round for each operation of the workload that has failed since the faults, and a
     /// single try for each that has not been invoked since then.
     fn first_rounds(&self, history: &WorkloadHistory, cx: TryContext) -> VecDeque<(String, Stage)> {
-        let mut rounds = VecDeque::new();
-        for name in self.declarations.keys() {
+        let login = self.codec.session.as_ref().and_then(|it| it.login.last());
+        let mut rounds = VecDeque::from_iter(login.map(|name| (name.clone(), Stage::First(1))));
+        for name in self.declarations.keys().filter(|name| !self.is_step(name)) {
             let is_own = |index: &usize| {
                 history.operations[*index].operation.call().is_some_and(|it| it.name == *name)
             };
@@ -116,9 +134,14 @@ impl DeclaredWorkload {
         }
         let call = entry.operation.call()?;
         let record = journal.records.iter().rfind(|it| it.call.id == call.id);
-        let is_listed = |status| self.declarations[&call.name].fails.contains(&status);
-        if record.and_then(|it| it.rejection).is_some_and(is_listed)
-            && entry.operation.class() == REFUSABLE_CLASS
+        let declaration = &self.declarations[&call.name];
+        // A derived link may lead to a list that is empty. Its source has a round of its own.
+        if declaration.derived && record.is_some_and(|it| !it.was_sent && it.error.is_none()) {
+            return None;
+        }
+        if record.is_some_and(|it| {
+            (400..500).contains(&it.status) && declaration.fails.contains(&it.status)
+        }) && entry.operation.class() == REFUSABLE_CLASS
         {
             return None;
         }
@@ -141,19 +164,14 @@ impl DeclaredWorkload {
         steps.push_back(name.to_string());
     }
 
-    fn kind_of(&self, name: &str) -> usize {
+    pub(super) fn kind_of(&self, name: &str) -> usize {
         self.declarations.keys().position(|it| it == name).expect("the operation is declared")
     }
 
-    fn generate_try(&self, name: &str, client: u32, index: usize) -> Call {
-        let draft = Draft { kind: self.kind_of(name), ..self.final_draft(client, index).0 };
-        let mut call = Call { twice: false, ..self.generate(draft) };
-        // No call has the id 0, so each argument gets the latest result.
-        for arg in call.args.values_mut() {
-            if let Arg::Result { id, .. } = arg {
-                *id = 0;
-            }
-        }
-        call
+    pub(super) fn generate_try(&self, name: &str, client: u32, index: usize) -> Call {
+        self.generate_latest(Draft {
+            kind: self.kind_of(name),
+            ..self.final_draft(client, index).0
+        })
     }
 }

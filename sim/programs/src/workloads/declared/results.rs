@@ -25,7 +25,9 @@ impl DeclaredWorkload {
         hasher.write(text.as_bytes());
         let mut reduced = json!({ SUMMARY_KEY: [preview::shorten(&text), hasher.finish()] });
         let arguments = self.declarations.values().flat_map(|it| it.args.values());
-        for (_, pointer) in arguments.filter_map(Argument::source).filter(|it| it.0 == name) {
+        let used = arguments.filter_map(Argument::source).filter(|it| it.0 == name).map(|it| it.1);
+        let writers = self.declarations.values().filter(|it| it.read_back.as_deref() == Some(name));
+        for pointer in used.chain(writers.flat_map(|it| it.expect.keys().map(String::as_str))) {
             let Some(part) = value.pointer(pointer) else { continue };
             if let Some(slot) = reduced.pointer_mut(pointer) {
                 slot.clone_from(part);

@@ -2,7 +2,9 @@
 
 use super::attempts::MAX_ATTEMPTS;
 use super::call::{Arg, Call, model_args, model_name};
-use super::generator::model_operations;
+use super::codec::Codec;
+use super::flow_settings::{self, is_session_value, is_settable_header};
+use super::generator::{TEXT_PLACEHOLDERS, model_operations};
 use super::variation::MIN_CLIENTS;
 use crate::client;
 use crate::config::is_name;
@@ -23,12 +25,24 @@ pub(crate) fn with_default_clients(document: &Document) -> Result<Document, Scen
     if !document.has_key(&["config", "operations"]) {
         return Ok(document);
     }
-    if Config::of_document(&document)?.operations.is_empty() {
+    if Config::of_document(&document)?.operations.values().all(|it| it.skip) {
         let message = "`config.operations` is empty; declare an operation".to_string();
         return Err(document.error_at(&["config", "operations"], message));
     }
     if document.has_key(&["cluster"]) && !document.has_key(&["cluster", "clients"]) {
         document.set(&format!("cluster.clients={MIN_CLIENTS}"))?;
+    }
+    Ok(document)
+}
+
+/// Replaces the paths in `config.protos` with their descriptors, so that a plan has those.
+pub(crate) fn with_inline_protos(mut document: Document) -> Result<Document, ScenarioError> {
+    let config = Config::of_document(&document)?;
+    if !config.proto_entries().is_empty() {
+        let directory = std::path::Path::new(document.name()).parent().unwrap_or("".as_ref());
+        let codec = Codec::new(&config, directory)
+            .map_err(|it| document.error_at(&["config", "protos"], it))?;
+        document.set(&format!("config.protos=['{}']", codec.protos.to_inline()))?;
     }
     Ok(document)
 }
@@ -39,7 +53,11 @@ pub(crate) fn apply_defaults(document: &Document, scenario: &mut Scenario, confi
         return;
     }
     if scenario.workload.mix.is_empty() {
-        scenario.workload.mix = operations.keys().map(|name| (name.clone(), 1)).collect();
+        scenario.workload.mix = operations
+            .keys()
+            .filter(|it| !config.is_session_step(it))
+            .map(|name| (name.clone(), 1))
+            .collect();
     }
     if operations.values().any(|it| it.idempotent)
         && !document.has_key(&["workload", "retry", "attempts"])
@@ -67,6 +85,13 @@ fn example(declaration: &Declaration, config: &Config) -> Option<Operation> {
 
 pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
     let (operations, checks) = (&config.operations, &scenario.checks);
+    if operations.is_empty() && !config.protos.is_empty() {
+        return invalid(
+            &["config", "protos"],
+            "`protos` needs operations; to derive them, use `api`",
+        );
+    }
+    flow_settings::validate(scenario, config)?;
     if operations.is_empty() {
         if config.final_checks.iter().any(|check| check.history) {
             return invalid(&["config", "final_checks"], "`history` needs `config.operations`");
@@ -133,6 +158,7 @@ fn is_declared(call: &Call, config: &Config) -> bool {
         Arg::Value(_) | Arg::Result { .. } => true,
     };
     call.model.as_ref().map(kind) == example(declaration, config).as_ref().map(kind)
+        && call.server.as_deref() == declaration.destination().map(|it| it.0)
         && call.args.keys().eq(declaration.args.keys())
         && call.args.values().zip(declaration.args.values()).all(fits)
 }
@@ -170,12 +196,14 @@ impl Validator<'_> {
         if client != Client::Redis && !self.declaration.command.is_empty() {
             return self.error(&["command"], "`command` needs `config.client = \"redis\"`");
         }
-        if client == Client::Http || client == Client::Etcd && http.is_some() {
+        if client == Client::Http || client == Client::Etcd && self.declaration.has_request() {
             self.validate_request()?;
             return self.validate_response();
         }
         let keys = [
             ("http", http.is_some()),
+            ("grpc", self.declaration.grpc.is_some()),
+            ("server", self.declaration.server.is_some()),
             ("headers", !headers.is_empty()),
             ("body", body.is_some()),
             ("result", result.is_some()),
@@ -255,6 +283,12 @@ impl Validator<'_> {
                     "needs a size such as `0B..64kB`, of at most 16MB"
                 }
                 Argument::Choice(values) if values.is_empty() => "needs at least one choice",
+                Argument::Text(text)
+                    if flow_settings::find_unknown(text, &|it| TEXT_PLACEHOLDERS.contains(&it))
+                        .is_some() =>
+                {
+                    "can only have `{number}`, `{letters}` and `{uuid}`"
+                }
                 Argument::Result(_) if !argument.source().is_some_and(is_known) => {
                     "needs the name of another operation"
                 }
@@ -277,7 +311,10 @@ impl Validator<'_> {
                 "must have neither `model` nor `read_back`"
             }
             Some(it) if !is_linked(it) => "needs this operation's result or one of its arguments",
-            Some(it) if it.http.is_some() && it.absent.is_empty() && it.result.is_none() => {
+            Some(_) if self.declaration.awaits_read_back(self.config.session.is_some()) => {
+                return Ok(());
+            }
+            Some(it) if !it.line().is_empty() && it.absent.is_empty() && it.result.is_none() => {
                 "needs `absent` or `result`, to tell that something is missing"
             }
             Some(_) if self.scenario.checks.final_reads == Some(TimeLimit::Off) => {
@@ -292,7 +329,8 @@ impl Validator<'_> {
     }
 
     fn validate_request(&self) -> Result<(), InvalidSetting> {
-        let line = self.declaration.http.as_deref().unwrap_or_default();
+        let default = if self.declaration.grpc.is_some() { "POST /" } else { "" };
+        let line = self.declaration.http.as_deref().unwrap_or(default);
         let (method, path) = line.split_once(' ').unwrap_or_default();
         let is_method = !method.is_empty() && method.bytes().all(|it| it.is_ascii_uppercase());
         if !is_method || !path.starts_with('/') || !path.bytes().all(|it| it.is_ascii_graphic()) {
@@ -303,8 +341,7 @@ impl Validator<'_> {
             return self.error(&["http"], format!("the method {method} is not supported"));
         }
         for name in self.declaration.headers.keys() {
-            let managed = ["content-length", "transfer-encoding", "accept-encoding"];
-            if !is_name(name) || managed.contains(&name.to_lowercase().as_str()) {
+            if !is_settable_header(name) {
                 return self.error(&["headers", name], format!("cannot set the header `{name}`"));
             }
         }
@@ -313,6 +350,7 @@ impl Validator<'_> {
         let published = target.iter().flat_map(|program| &program.ports).map(|port| port.get());
         let ports: Vec<u16> = ready.into_iter().chain(published).collect();
         if (self.config.client, self.config.port) == (Client::Http, None)
+            && self.declaration.server.is_none()
             && let Some(port) = ports.first()
             && !ports.contains(&80)
         {
@@ -324,7 +362,7 @@ impl Validator<'_> {
 
     fn validate_placeholders(&self, request: &str, places: &str) -> Result<(), InvalidSetting> {
         for (key, name) in self.declaration.placeholders() {
-            if !self.args.contains(&name) {
+            if !self.args.contains(&name) && !is_session_value(&name, self.config) {
                 let message = format!("`{{{name}}}` is not an argument; add it to `args`");
                 return self.error(&[key], message);
             }

@@ -2,15 +2,17 @@
 //! `http` or `command` uses the client's default request for its `model`.
 
 use super::DeclaredWorkload;
-use super::call::{Args, Call, call_of, model_name, plain_text};
-use super::http::{Hop, decode_value};
+use super::call::{Args, Call, call_of, model_name};
+use super::codec::{Hop, Invocation};
+use super::http::decode_value;
 use crate::client::http::{self, ParseError};
 use crate::client::{BuiltInClient, Outcome, redis};
-use crate::config::{Client, expand};
+use crate::config::{Client, Declaration, expand, plain_text};
 use crate::server;
 use crate::workloads::model::{Answer, Operation, WorkloadModel};
 use serde_json::Value;
 use squall::prelude::Request;
+use std::borrow::Cow;
 
 impl DeclaredWorkload {
     fn built_in_operation<'c>(&self, call: &'c Call) -> Option<&'c server::Operation> {
@@ -23,17 +25,68 @@ impl DeclaredWorkload {
         client: &dyn BuiltInClient,
         request: &Request<WorkloadModel>,
         args: &Args,
-    ) -> Vec<u8> {
+    ) -> Result<Vec<u8>, String> {
         let call = call_of(request);
         if let Some(operation) = self.built_in_operation(call) {
-            return client.encode(operation).expect("`model` has been validated");
+            return Ok(client.encode(operation).expect("`model` has been validated"));
         }
         if self.client != Client::Redis {
-            return self.encode_http(request, args, &Hop::default());
+            return self
+                .with_invocation(request, args, |it| self.codec.encode(it, &Hop::default()));
         }
         let words = self.declarations[&call.name].command.iter();
         let words = words.map(|word| expand(word, &mut |name| plain_text(&args[name])));
-        redis::encode_command(&words.collect::<Vec<_>>())
+        Ok(redis::encode_command(&words.collect::<Vec<_>>()))
+    }
+
+    pub(crate) fn declaration(&self, request: &Request<WorkloadModel>) -> &Declaration {
+        &self.declarations[&call_of(request).name]
+    }
+
+    fn with_invocation<T>(
+        &self,
+        request: &Request<WorkloadModel>,
+        args: &Args,
+        work: impl FnOnce(Invocation<'_>) -> T,
+    ) -> T {
+        let session = self.session(self.journal.borrow_mut().record_of(request).session);
+        work(Invocation { declaration: self.declaration(request), args, session: Some(&session) })
+    }
+
+    /// Describes an encoded request. A step of a session is shown without its credentials.
+    pub(crate) fn describe(&self, request: &Request<WorkloadModel>, bytes: &[u8]) -> String {
+        let declaration = self.declaration(request);
+        if declaration.grpc.is_some() || self.is_step(&call_of(request).name) {
+            return declaration.line().split('?').next().unwrap_or_default().to_string();
+        }
+        crate::preview::describe(bytes)
+    }
+
+    /// See [`Invocation::next_hop`]. Also returns the request for that hop.
+    pub(crate) fn follow_redirect(
+        &self,
+        request: &Request<WorkloadModel>,
+        received: &[u8],
+        hop: &Hop,
+        is_own_server: &dyn Fn(&str, u16) -> bool,
+    ) -> Option<(Hop, Vec<u8>)> {
+        if self.has_old_rules.get() {
+            return None;
+        }
+        let args = self.journal.borrow_mut().record_of(request).args();
+        self.with_invocation(request, &args, |invocation| {
+            let next = invocation.next_hop(received, hop, is_own_server)?;
+            self.codec.encode(invocation, &next).ok().map(|bytes| (next, bytes))
+        })
+    }
+
+    /// Converts a response of gRPC to HTTP/1, and leaves any other as it is.
+    pub(crate) fn convert<'r>(
+        &self,
+        request: &Request<WorkloadModel>,
+        received: &'r [u8],
+    ) -> Cow<'r, [u8]> {
+        self.codec.to_http1(self.declaration(request), received)
     }
 
     /// Returns the outcome of the response in `received`, and whether the connection can be reused.

@@ -1,14 +1,14 @@
 //! Varies the workload of declared operations between runs, and simplifies their arguments.
 
 use super::call::{Arg, Call};
-use crate::config::{Argument, Declaration, Declarations, declared_operations};
+use crate::config::{Argument, Declaration, Declarations, Session, declared_operations};
 use crate::workloads::model::Operation;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use squall::engine::scenario::tables::{Arrivals, Consistency};
-use squall::engine::scenario::{Document, Scenario};
+use squall::engine::scenario::{Document, Scenario, ScenarioError};
 use squall::engine::stream::StreamKind;
-use squall::engine::subject::DeclaredOperations;
+use squall::engine::subject::{DeclaredOperations, Derivation, RunOptions};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
@@ -62,14 +62,23 @@ impl DeclaredOperations for Variation {
             record("workload.keys", workload.keys.to_string());
         }
         if is_open("workload.mix") {
-            workload.mix = draw_mix(&declarations, seed);
+            let session = Session::deserialize(&config["session"]).unwrap_or_default();
+            let mut drawn = declarations.clone();
+            drawn.retain(|name, _| !session.steps().any(|step| step == name));
+            workload.mix = draw_mix(&drawn, seed);
             let weights: Vec<String> =
                 workload.mix.iter().map(|(name, weight)| format!("{name} = {weight}")).collect();
             record("workload.mix", format!("{{ {} }}", weights.join(", ")));
         }
         if has_open_pace {
-            let millis =
-                if is_heavy { 1 } else { u64::from(*clients) * (4 << draw("workload.pace", 5)) };
+            // The requests of a whole application cost far more than those of a store.
+            let is_derived = declarations.values().any(|it| it.derived);
+            let gap = if is_derived {
+                16 << draw("workload.pace", 3)
+            } else {
+                4 << draw("workload.pace", 5)
+            };
+            let millis = if is_heavy { 1 } else { u64::from(*clients) * gap };
             let pace = SpanRange::new(Span::millis(millis), Span::millis(2 * millis));
             record("workload.pace", workload.pace.insert(pace).to_string());
         }
@@ -81,6 +90,14 @@ impl DeclaredOperations for Variation {
             record("chaos", "{}".to_string());
         }
         varied
+    }
+
+    fn derive(
+        &self,
+        document: &Document,
+        options: RunOptions<'_>,
+    ) -> Result<Derivation, ScenarioError> {
+        crate::subject::derivation::derive(document, &options)
     }
 
     fn simplify(&self, config: &Value, operation: &Value) -> Vec<Value> {
@@ -129,7 +146,8 @@ fn draw_mix(declarations: &Declarations, seed: u64) -> BTreeMap<String, u32> {
             1 << random.below(6)
         };
         if mix.insert(name.to_string(), weight).is_none() {
-            pending.extend(declarations[name].sources());
+            pending
+                .extend(declarations[name].sources().filter(|it| declarations.contains_key(*it)));
         }
     }
     mix

@@ -1,0 +1,156 @@
+//! Adds the operations of `config.api` to a scenario, and points out descriptions that it could use.
+//!
+//! The operations are appended to the scenario's text, which repros store. A repro thus needs neither
+//! the description nor another trial.
+
+use crate::host::console::{Console, create_hang_watchdog};
+use crate::ops::repro_file::escape_newlines;
+use crate::output::formatting::shell_quote_path;
+use serde_json::{Value, json};
+use squall_config::programs::Config;
+use squall_config::toml::{format_key, format_value};
+use squall_engine::scenario::{Document, Roster, ScenarioError};
+use squall_engine::subject::Subject;
+use squall_explore::Executor;
+use std::collections::VecDeque;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const DERIVED_HEADER: &str = "\n[derived.config]\n";
+/// How long a program may compute without blocking while operations are tried.
+const HANDLER_TIMEOUT: Duration = Duration::from_secs(300);
+/// The limits on the directory entries and the bytes of a file that are searched for a description.
+const SEARCH_MAX: (usize, u64) = (2_000, 4 << 20);
+
+/// Returns the `--set` for which an `--api` stands.
+pub(crate) fn to_override(entry: &str) -> String {
+    format!("config.api+={}", json!(entry))
+}
+
+/// Returns the part of a stored scenario's text that squall has derived.
+pub(crate) fn derived_part(text: &str) -> &str {
+    text.rfind(DERIVED_HEADER).map_or("", |start| &text[start..])
+}
+
+fn format_table(table: &Value) -> String {
+    let entries = table.as_object().into_iter().flatten().filter(|it| !it.1.is_null());
+    entries.map(|(key, value)| format!("{} = {}\n", format_key(key), format_value(value))).collect()
+}
+
+/// Formats the keys of `config`, and then a table below `prefix` for each program and operation.
+fn format_config(prefix: &str, mut config: Value) -> String {
+    let mut text = String::new();
+    for key in ["programs", "operations"] {
+        for (name, table) in config[key].take().as_object().into_iter().flatten() {
+            text += &format!("\n[{prefix}.{key}.{}]\n{}", format_key(name), format_table(table));
+        }
+    }
+    format_table(&config) + &text
+}
+
+/// Returns `document` with the operations of its descriptions. `sets` have been applied to it.
+pub(crate) fn add_operations(
+    subject: &dyn Subject,
+    document: Document,
+    sets: &[String],
+    console: &mut Console<'_>,
+) -> Result<Document, ScenarioError> {
+    let is_due = document.has_key(&["config", "api"])
+        && !Config::of_document(&document).unwrap_or_default().api.is_empty()
+        && derived_part(document.text()).is_empty();
+    let Some(operations) = subject.declared_operations().filter(|_| is_due) else {
+        return Ok(document);
+    };
+    let nodes = Roster::new(&document.scenario()?.cluster, &[]).node_names();
+    let mut executor = Executor::new(subject, console.clock, create_hang_watchdog(HANDLER_TIMEOUT));
+    console.eprint_line("api: booting once without faults, to try each operation");
+    let derivation =
+        executor.watch(document.name(), nodes, |options| operations.derive(&document, options))?;
+    for (index, line) in derivation.report.iter().enumerate() {
+        console.eprint_line(&format!(
+            "{}{}",
+            if index == 0 { "api: " } else { "" },
+            escape_newlines(line)
+        ));
+    }
+    let text = format!(
+        "{}{DERIVED_HEADER}{}",
+        document.text(),
+        format_config("derived.config", derivation.config)
+    );
+    let mut complete = Document::parse(document.name(), &text)?;
+    sets.iter().try_for_each(|set| complete.set(set))?;
+    Ok(complete)
+}
+
+/// Returns the text of a scenario in which the derived operations replace `config.api`.
+pub(crate) fn format_for_editing(document: &Document) -> Result<String, ScenarioError> {
+    let text = document.text();
+    let own = text.strip_suffix(derived_part(text)).filter(|own| *own != text);
+    let Some(Ok(table)) = own.map(str::parse::<toml::Table>) else { return Ok(text.to_string()) };
+    let (mut root, mut config) = (json!(table), document.config::<Value>()?);
+    (root["config"], config["api"]) = Default::default();
+    if !document.has_key(&["cluster", "clients"]) {
+        root["cluster"]["clients"].take();
+    }
+    Ok(format!("{}\n[config]\n{}", format_table(&root), format_config("config", config)))
+}
+
+fn is_description(path: &Path) -> bool {
+    let markers: &[&str] = match path.extension().and_then(|it| it.to_str()) {
+        Some("yaml" | "yml") => &["\nopenapi:", "\nswagger:"],
+        Some("json") => {
+            &["\"openapi\":\"3", "\"openapi\": \"3", "\"swagger\":\"2", "\"swagger\": \"2"]
+        }
+        Some("proto") => &["\nservice "],
+        _ => return false,
+    };
+    path.metadata().is_ok_and(|it| it.is_file() && it.len() <= SEARCH_MAX.1)
+        && fs::read_to_string(path).is_ok_and(|text| {
+            markers.iter().any(|it| text.starts_with(&it[1..]) || text.contains(it))
+        })
+}
+
+/// Returns the description that is closest to the top of a directory.
+fn find_description(top: &Path) -> Option<PathBuf> {
+    let mut pending = VecDeque::from([top.to_path_buf()]);
+    for _ in 0..SEARCH_MAX.0 {
+        let path = pending.pop_front()?;
+        if is_description(&path) {
+            return Some(path);
+        }
+        let entries = fs::read_dir(Path::new(".").join(&path))
+            .into_iter()
+            .flatten()
+            .flatten()
+            .take(SEARCH_MAX.0);
+        let mut names =
+            Vec::from_iter(entries.filter_map(|entry| entry.file_name().into_string().ok()));
+        names.retain(|it| {
+            !it.starts_with('.')
+                && !["node_modules", "vendor", "target", "squall-out"].contains(&&**it)
+        });
+        names.sort();
+        pending.extend(names.iter().map(|name| path.join(name)));
+    }
+    None
+}
+
+/// Mentions a description beside a scenario file whose services have ports, but no operations.
+pub(crate) fn mention_description(document: &Document, console: &mut Console<'_>) {
+    let (config, file) =
+        (Config::of_document(document).unwrap_or_default(), Path::new(document.name()));
+    let has_ports = config
+        .programs
+        .values()
+        .any(|it| !it.ports.is_empty() || it.ready.as_ref().is_some_and(|it| it.port.is_some()));
+    if has_ports
+        && config.operations.is_empty()
+        && file.is_file()
+        && let Some(found) = file.parent().and_then(find_description)
+    {
+        let path = escape_newlines(&shell_quote_path(&found.to_string_lossy()));
+        console.eprint_line(&format!("squall: note: for real traffic, add --api {path}"));
+    }
+}
