@@ -25,6 +25,7 @@ pages! {
     "real programs" {
         compose "compose": "change the settings and faults of a Compose project"
         recovery "recovery": "check that a service recovers, without test code"
+        api "api": "send traffic from OpenAPI or .proto files, with a login"
         programs "programs": "test a program without containers; add load and final checks"
         verdicts "verdicts": "what fails a run, and how to add assertions"
         operations "operations": "check the results of an HTTP API"
