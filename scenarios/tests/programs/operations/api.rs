@@ -49,6 +49,14 @@ pub(crate) fn trial_takes_overrides_and_survives_an_operation_that_ends_the_serv
         notes("overrides", "post-coupons.args.code.choice = ['FREE']\nburnBooks.skip = true");
     let texts = ["9 of 12 operations", "post-report (POST /v1/report): after it,", "status 3"];
     assert!(!project.expect(&format!("{RUN} BUG=exits"), 0, &texts).contains("post-coupons ("));
+    // Without a login, only a request can show that the account has stopped working.
+    let fixed =
+        "--set config.session.login=[] --set config.session.setup=['signup','form','login']";
+    project.expect(
+        &format!("{RUN} BUG=bans {fixed} --set faults=[]"),
+        0,
+        &["report): after it, `GET /v1/books` gets 404"],
+    );
     project.expect(&format!("{RUN} --set config.operations.addBok.skip=true"), 2, &["`addBook`?"]);
     project.expect("run it.toml --api http://example.com/a.json", 2, &["nothing else is fetched"]);
 }

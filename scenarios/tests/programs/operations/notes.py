@@ -54,6 +54,8 @@ class Handler(BaseHTTPRequestHandler):
             self.reply(200, sessions.pop(cookie))
         elif self.path == "/v1/coupons":
             self.reply(200 if body["code"] == "FREE" else 422, "coupons are FREE")
+        elif self.path == "/v1/report" and BUG == "bans":
+            self.reply(200, rows.pop(sessions[cookie], ""))
         elif self.path == "/v1/report" and BUG == "exits":
             os._exit(3)
         else:

@@ -81,6 +81,11 @@ pub(crate) fn add_operations(
     );
     let mut complete = Document::parse(document.name(), &text)?;
     sets.iter().try_for_each(|set| complete.set(set))?;
+    if !Config::of_document(&complete)?.operations.values().any(|it| it.derived && !it.skip) {
+        return Err(
+            document.error_at(&["config", "api"], "no operation is left to send".to_string())
+        );
+    }
     Ok(complete)
 }
 

@@ -67,8 +67,12 @@ pub(crate) fn format_observations(
 /// Formats the routes on which the load succeeded, and the services that no traffic reached.
 fn format_tested(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> {
     const MAX_NAMES: usize = 10;
-    let mut names = Vec::new();
-    for route in totals.rows.requests.iter().filter(|it| it.is_load && it.succeeded > 0) {
+    let operations = &totals.rows.succeeded_operations;
+    let mut names = Vec::from_iter(operations.iter().map(|it| to_single_line(it)));
+    // The routes of declared operations would repeat them, once for each id that has no digit.
+    let routes =
+        totals.rows.requests.iter().filter(|it| operations.is_empty() || it.availability.is_some());
+    for route in routes.filter(|it| it.is_load && it.succeeded > 0) {
         let name = route.availability.as_ref().map_or(&route.route, |it| &it.name);
         let name = truncate_middle(&to_single_line(name), MAX_TEXT_WIDTH);
         if !names.contains(&name) {

@@ -4,7 +4,7 @@ use super::links::{last_key, scalars};
 use super::requests::split_path;
 use super::trial::{Created, Sample, Stop, Trial};
 use super::{Endpoint, System, to_name};
-use crate::programs::{Declaration, is_same_value, plain_text};
+use crate::programs::{is_same_value, plain_text};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -87,21 +87,6 @@ impl Trial<'_> {
             .then(|| (name.to_string(), expect))
     }
 
-    /// Returns an operation that succeeds only within a session.
-    fn find_private(&self, system: &mut dyn System) -> Option<Declaration> {
-        self.config.session.as_ref()?;
-        let mut candidates =
-            Vec::from_iter(self.working.values().filter(|it| it.derived && it.fails.is_empty()));
-        candidates.sort_by_key(|it| (it.sources().count(), !it.is_get()));
-        let is_private = |it: &&Declaration| {
-            let args = it.args.iter().map(|(name, it)| (name.clone(), system.draw(it))).collect();
-            it.sources().count() == 0
-                && !system.send(it, &args, false).is_success
-                && system.send(it, &args, true).is_success
-        };
-        candidates.into_iter().find(is_private).cloned()
-    }
-
     /// Creates resources, and returns the name of each one's writer with its read.
     fn create_watched(&self, system: &mut dyn System) -> Vec<(String, Sample)> {
         let readers = self
@@ -130,15 +115,15 @@ impl Trial<'_> {
 
     /// Omits each operation that ends the session, or deletes resources whose ids it did not get.
     pub(super) fn omit_destructive(&mut self, system: &mut dyn System) -> Result<(), Stop> {
-        let private = self.find_private(system);
+        if self.private.is_none() {
+            let derived = self.working.values().filter(|it| it.derived && it.fails.is_empty());
+            self.private = self.find_private(system, &mut derived.cloned());
+        }
         let mut watched = self.create_watched(system);
         for (name, operation) in self.working.clone().into_iter().filter(|it| it.1.derived) {
             self.call(system, &operation, &mut Created::new());
             let mut reason = system.failure().map(|problem| format!("after it, {problem}"));
-            if private
-                .as_ref()
-                .is_some_and(|it| !self.call(system, it, &mut Created::new()).reply.is_success)
-            {
+            if self.check_session(system).is_err() {
                 reason.get_or_insert("ends the session".to_string());
             }
             if reason.is_none()

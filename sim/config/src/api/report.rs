@@ -29,10 +29,6 @@ impl Trial<'_> {
         Ok(())
     }
 
-    pub fn has_operations(&self) -> bool {
-        self.working.values().any(|it| it.derived)
-    }
-
     /// Returns the keys to add to `[config]`. Omitted operations are there with `skip`, for editing.
     pub fn to_config(&self) -> Value {
         let (kind, port) = self.default_server.split_once(':').unwrap_or_default();
@@ -65,8 +61,33 @@ impl Trial<'_> {
         config
     }
 
+    /// Describes the omitted endpoints. Many with the same reason, such as a 401, share a line.
+    fn list_omitted(&self, has_succeeded: bool) -> Vec<String> {
+        const SEPARATE_MAX: usize = 3;
+        let all = self.endpoints.iter().filter_map(|it| Some((it, self.omitted.get(&it.name)?)));
+        let mut all = Vec::from_iter(all.filter(|it| it.1.has_succeeded == has_succeeded));
+        all.sort_by_key(|it| &it.1.reason);
+        let mut lines = Vec::new();
+        for group in all.chunk_by(|one, other| one.1.reason == other.1.reason) {
+            if group.len() > SEPARATE_MAX {
+                let names = Vec::from_iter(group.iter().map(|it| it.0.name.as_str())).join(", ");
+                lines.push(format!("{names}: {}", group[0].1.reason));
+                continue;
+            }
+            for (endpoint, Omission { declaration, reason, .. }) in group {
+                let names = Vec::from_iter(declaration.args.keys().map(String::as_str)).join(", ");
+                let label = if names.is_empty() { "" } else { "; args: " };
+                lines.push(format!(
+                    "{} ({}{label}{names}): {reason}",
+                    endpoint.name,
+                    endpoint.line()
+                ));
+            }
+        }
+        lines
+    }
+
     pub fn report(&self) -> Vec<String> {
-        let has_failed = |name: &String| self.omitted.get(name).is_some_and(|it| !it.has_succeeded);
         let steps = Vec::from_iter(
             self.config
                 .session
@@ -79,8 +100,12 @@ impl Trial<'_> {
             !self.is_skipped(it)
                 && (!self.is_replaced(it) || steps.iter().any(|step| step.line() == it.line()))
         };
-        let succeeded =
-            self.endpoints.iter().filter(is_tried).filter(|it| !has_failed(&it.name)).count();
+        let succeeded = self
+            .endpoints
+            .iter()
+            .filter(is_tried)
+            .filter(|it| self.omitted.get(&it.name).is_none_or(|it| it.has_succeeded))
+            .count();
         let checked = self
             .working
             .iter()
@@ -93,27 +118,9 @@ impl Trial<'_> {
                 if checked.is_empty() { "nothing, so lost writes go unnoticed" } else { &checked }
             ),
         ];
-        for (title, has_succeeded) in [("left out", true), ("never succeeded", false)] {
-            for endpoint in &self.endpoints {
-                if let Some(Omission { declaration, reason, .. }) =
-                    self.omitted.get(&endpoint.name).filter(|it| it.has_succeeded == has_succeeded)
-                {
-                    let names =
-                        Vec::from_iter(declaration.args.keys().map(String::as_str)).join(", ");
-                    let args = if has_succeeded || names.is_empty() {
-                        String::new()
-                    } else {
-                        format!("; args: {names}")
-                    };
-                    lines.push(format!(
-                        "  {title}: {} ({}{args}): {reason}",
-                        endpoint.name,
-                        endpoint.line()
-                    ));
-                }
-            }
-        }
-        if self.omitted.keys().any(has_failed) {
+        lines.extend(self.list_omitted(true).iter().map(|it| format!("  left out: {it}")));
+        lines.extend(self.list_omitted(false).iter().map(|it| format!("  never succeeded: {it}")));
+        if !self.omitted.is_empty() {
             lines.extend(ADVICE.map(String::from));
             lines.extend(
                 self.config

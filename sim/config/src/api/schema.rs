@@ -88,7 +88,9 @@ impl<'a> Builder<'a> {
                 pending.push(resolve(self.root, part)?);
             }
             for key in ["oneOf", "anyOf"] {
-                pending.extend(items(&part[key]).iter().find(|it| it["type"] != "null"));
+                let alternatives = items(&part[key]).iter().filter(|it| it["type"] != "null");
+                // swag lists an empty object before the real schema.
+                pending.extend(alternatives.min_by_key(|it| **it == json!({ "type": "object" })));
             }
             pending.extend(items(&part["allOf"]));
         }

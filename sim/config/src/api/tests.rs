@@ -33,6 +33,7 @@ fn bodies_come_from_examples_and_then_from_schemas() {
         ("{ allOf: [$ref: '#/it', properties: { a: { const: 3 } }] }", r#"{"a": 3}"#),
         ("{ properties: { next: { $ref: '#/it' } } }", "{}"),
         ("{ properties: { next: { $ref: '#/it' } }, required: [next] }", "recursive or too deep"),
+        ("{ oneOf: [type: object, properties: { a: { const: 3 } }] }", r#"{"a": 3}"#),
         ("{ $ref: '#/it' }", "refers to itself"),
         ("{ type: array, minItems: 1000000000 }", "too large"),
     ] {

@@ -62,6 +62,8 @@ pub struct Trial<'a> {
     /// The operations that broke the system in an earlier boot.
     harmful: BTreeMap<String, Omission>,
     pub(super) producers: Vec<Producer>,
+    /// An operation that succeeds only within a session, and so shows whether that is alive.
+    pub(super) private: Option<Declaration>,
 }
 
 impl<'a> Trial<'a> {
@@ -83,6 +85,7 @@ impl<'a> Trial<'a> {
             omitted,
             harmful,
             producers,
+            private: None,
         })
     }
 
@@ -95,7 +98,7 @@ impl<'a> Trial<'a> {
                 .load(system, self.config, self.directory, &mut self.endpoints)
                 .map_err(Stop::Error)?;
         }
-        self.working = self.config.operations.clone();
+        (self.working, self.private) = (self.config.operations.clone(), None);
         self.working.retain(|_, it| it.has_request());
         self.default_server = servers::assign(&mut self.working, &self.endpoints, self.config);
         self.check_overrides().and_then(|()| self.log_in(system, true)).map_err(Stop::Error)?;
@@ -104,6 +107,9 @@ impl<'a> Trial<'a> {
             !self.is_replaced(it) && !self.is_skipped(it) && !self.harmful.contains_key(&it.name)
         });
         pending.sort_by_cached_key(Endpoint::order);
+        let reads = pending.iter().filter(|it| it.method == "GET" && it.problem.is_none());
+        self.private = self
+            .find_private(system, &mut reads.filter_map(|it| self.propose(it).into_iter().next()));
         for _ in 0..PASSES_MAX {
             let count = self.working.len();
             pending.iter().try_for_each(|endpoint| self.try_endpoint(system, endpoint))?;
@@ -117,6 +123,10 @@ impl<'a> Trial<'a> {
         }
         self.add_read_backs(system);
         self.omit_destructive(system)
+    }
+
+    pub fn list_harmful(&self) -> Vec<&str> {
+        self.harmful.keys().map(String::as_str).collect()
     }
 
     /// Returns true if a hand-written operation has the endpoint's name or its request.
@@ -146,7 +156,39 @@ impl<'a> Trial<'a> {
             }
             created.insert(name, sample);
         }
-        Ok(())
+        self.check_session(system)
+    }
+
+    pub(super) fn check_session(&self, system: &mut dyn System) -> Result<(), String> {
+        let Some(private) = &self.private else { return Ok(()) };
+        let Reply { is_success, summary, .. } =
+            self.call(system, private, &mut Created::new()).reply;
+        if is_success { Ok(()) } else { Err(format!("`{}` gets {summary}", private.line())) }
+    }
+
+    /// Returns the first of `candidates` that needs the session, but no earlier result.
+    pub(super) fn find_private(
+        &self,
+        system: &mut dyn System,
+        candidates: &mut dyn Iterator<Item = Declaration>,
+    ) -> Option<Declaration> {
+        self.config.session.as_ref()?;
+        candidates.filter(|it| it.sources().next().is_none()).find(|it| {
+            let mut succeeds = |has_session| {
+                let args =
+                    it.args.iter().map(|(name, it)| (name.clone(), system.draw(it))).collect();
+                system.send(it, &args, has_session).is_success
+            };
+            if succeeds(false) || !succeeds(true) {
+                return false;
+            }
+            // A logout succeeds only once.
+            let is_repeatable = succeeds(true);
+            if !is_repeatable {
+                _ = self.log_in(system, false);
+            }
+            is_repeatable
+        })
     }
 
     /// Sends an operation, after those whose results it needs and that `created` lacks.

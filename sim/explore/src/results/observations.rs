@@ -122,6 +122,7 @@ impl ObservationTotals {
     }
 
     fn merge_services(&mut self, more: &Observations) {
+        self.rows.succeeded_operations.extend(more.succeeded_operations.iter().cloned());
         let counts = self.rows.checked_writes.into_iter().chain(more.checked_writes);
         self.rows.checked_writes = counts.reduce(u64::saturating_add);
         self.is_truncated |= merge_rows(

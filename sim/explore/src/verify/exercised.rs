@@ -2,14 +2,12 @@
 
 use crate::FinishedRun;
 use crate::repro::Repro;
-use squall_engine::scenario::Roster;
 use squall_engine::scenario::protocol_info::PANIC;
-use squall_engine::sorted::VecSet;
 use squall_engine::subject::Subject;
 
-/// Returns the violated property of a Rust protocol, or the routes on which squall's own clients
-/// succeeded. A driver's routes do not count, because a fix may be in the driver. Repros store
-/// these names.
+/// Returns the violated property of a Rust protocol, or the declared operations and the requests of
+/// squall that succeeded. A driver's routes do not count, because a fix may be in the driver.
+/// Repros store these names.
 pub(super) fn list_exercised(
     subject: &dyn Subject,
     repro: &Repro,
@@ -24,9 +22,10 @@ pub(super) fn list_exercised(
             && subject.facts().properties.iter().any(|it| it.name == name);
         return Vec::from_iter(is_checked.then(|| name.to_string()));
     }
-    let roster = Roster::new(&run.plan.cluster, &[]);
-    let mut routes = outcome.stats.observations().requests;
-    routes.retain(|it| it.succeeded > 0 && roster.find(&it.client).is_none_or(|it| it.is_client()));
-    let names = routes.iter().map(|it| format!("{} on port {}", it.route, it.port));
-    names.collect::<VecSet<_>>().into_iter().collect()
+    let observations = outcome.stats.observations();
+    let mut names = observations.succeeded_operations;
+    let routes =
+        observations.requests.iter().filter(|it| it.succeeded > 0 && it.availability.is_some());
+    names.extend(routes.map(|it| format!("{} on port {}", it.route, it.port)));
+    names.into_iter().collect()
 }

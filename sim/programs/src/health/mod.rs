@@ -245,6 +245,12 @@ fn store_observations(
         ));
     }
     outcome.stats.set_observations(&Observations {
+        succeeded_operations: run
+            .cluster()
+            .declared
+            .iter()
+            .flat_map(|it| it.list_succeeded())
+            .collect(),
         checked_writes: read_backs.map(|(count, _)| count),
         requests,
         reached_services: services.to_vec(),

@@ -55,10 +55,9 @@ pub(crate) fn derive(
                 draws: 0,
             })
         });
-        match result.map_err(|error| locate(error.0))? {
+        match result.map_err(|error| super::plan_error(document.name(), error.0))? {
             Err(Stop::Reboot) => {}
             Err(Stop::Error(message)) => return Err(locate(message)),
-            Ok(()) if !trial.has_operations() => return Err(locate(trial.report().join("\n"))),
             Ok(()) => {
                 let mut derivation = Derivation::default();
                 (derivation.config, derivation.report) = (trial.to_config(), trial.report());
@@ -66,10 +65,8 @@ pub(crate) fn derive(
             }
         }
     }
-    let report = trial.report()[2..].join("\n");
-    Err(locate(format!(
-        "more than {REBOOTS_MAX} operations break the system; exclude them\n{report}"
-    )))
+    let names = trial.list_harmful().join(", ");
+    Err(locate(format!("too many operations break the system; give these `skip = true`: {names}")))
 }
 
 /// Rejects a scenario whose descriptions have not been turned into operations.

@@ -26,6 +26,9 @@ pub struct Observations {
     pub reached_services: Vec<(String, bool)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stuck_links: Vec<StuckLink>,
+    /// The declared operations that have succeeded: each one's request line, or else its name.
+    #[serde(skip_serializing_if = "VecSet::is_empty")]
+    pub succeeded_operations: VecSet<String>,
     /// How many acknowledged writes were read back, if operations are derived or have `read_back`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checked_writes: Option<u64>,

@@ -265,6 +265,14 @@ impl DeclaredWorkload {
         sent.any(|it| it.result.is_none() && !(400..500).contains(&it.status))
     }
 
+    /// Returns the entries of `Observations::succeeded_operations`.
+    pub(crate) fn list_succeeded(&self) -> impl Iterator<Item = String> {
+        let succeeded = self.declarations.iter().filter(|it| self.has_success(it.0));
+        succeeded.map(|(name, it)| {
+            it.line().split('?').find(|it| !it.is_empty()).unwrap_or(name).to_string()
+        })
+    }
+
     pub(crate) fn has_success(&self, name: &str) -> bool {
         !self.journal.borrow().successes(name).is_empty()
     }

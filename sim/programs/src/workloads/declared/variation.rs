@@ -74,7 +74,7 @@ impl DeclaredOperations for Variation {
             // The requests of a whole application cost far more than those of a store.
             let is_derived = declarations.values().any(|it| it.derived);
             let gap = if is_derived {
-                16 << draw("workload.pace", 3)
+                32 << draw("workload.pace", 3)
             } else {
                 4 << draw("workload.pace", 5)
             };
