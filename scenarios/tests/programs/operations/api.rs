@@ -36,6 +36,10 @@ pub(crate) fn derived_operations_find_lost_writes_that_the_control_keeps() {
     run("BUG=expires", 0, &["the run without faults does no better"]);
     run("BUG=accepts", 0, &["read back 0 acknowledged writes"]);
     run("BUG=forgets --set config.operations.addNote.read_back=''", 0, &[]);
+    let conflicts = "BUG=conflicts --set workload.mix={addBook=1,post-report=2} \
+                     --set config.programs.shop.environment.LEAST";
+    run(&format!("{conflicts}=0"), 1, &["`post-report` has failed"]);
+    run(&format!("{conflicts}=8"), 0, &["409 Conflict"]);
 
     let lost = ["at the end `getNote` gets 404", "config.operations.addNote.read_back"];
     project.expect(&format!("{RUN} BUG=forgets --pin it.json"), 1, &lost);

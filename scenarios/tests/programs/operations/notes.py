@@ -54,6 +54,9 @@ class Handler(BaseHTTPRequestHandler):
             self.reply(200, sessions.pop(cookie))
         elif self.path == "/v1/coupons":
             self.reply(200 if body["code"] == "FREE" else 422, "coupons are FREE")
+        elif self.path == "/v1/report" and BUG == "conflicts":
+            is_early = len(rows) < int(os.environ["LEAST"])
+            self.reply(409 if HAS_RESTARTED or is_early else 200)
         elif self.path == "/v1/report" and BUG == "bans":
             self.reply(200, rows.pop(sessions[cookie], ""))
         elif self.path == "/v1/report" and BUG == "exits":

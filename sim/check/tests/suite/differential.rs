@@ -182,16 +182,10 @@ fn counters_that_decrease_or_overflow_match_brute_force() {
             let (add, end) = (CounterOp::Add(amount), start + u64::from(rng.below(3)));
             let kind = rng.below(5);
             match kind {
-                0 => _ = history.complete(client, add, CounterAnswer::Added, start, end),
-                1 | 2 => _ = history.add_pending(client, add, start),
+                0 => history.complete(client, add, CounterAnswer::Added, start, end),
+                1 | 2 => history.add_pending(client, add, start),
                 _ => {
-                    _ = history.complete(
-                        client,
-                        CounterOp::Read,
-                        CounterAnswer::Value(sum),
-                        start,
-                        end,
-                    )
+                    history.complete(client, CounterOp::Read, CounterAnswer::Value(sum), start, end)
                 }
             }
             sum = sum.wrapping_add(if kind < 2 { amount } else { 0 });

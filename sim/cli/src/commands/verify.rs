@@ -15,6 +15,7 @@ use squall_explore::repro::{FailureRate, Origin, StoredRepro, update_checksums};
 use squall_explore::verify::{self, FailedRun, Verdict, Verification};
 use squall_explore::{Executor, WorkerPool, files};
 use squall_replay::SweepListing;
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -318,6 +319,25 @@ impl Case<'_> {
         Ok(path)
     }
 
+    /// Returns the verdict's sentence, with the limits of a `FIXED` that rests on an exit code.
+    fn describe(&self, result: &Verification) -> String {
+        let (mut sentence, subject) = (result.describe(), self.executor.subject());
+        if result.verdict != Verdict::Fixed
+            || !lost_checks::covers_only_exit_code(subject, &self.repro)
+        {
+            return sentence;
+        }
+        sentence += "; this covers only the exit code, not which tests ran";
+        let files = subject.commands(&self.repro.plan).into_iter().flat_map(|it| it.changed_files);
+        let mut changes = BTreeSet::from_iter(files.map(|it| it.display().to_string()));
+        changes.extend(self.before_edits.as_ref().map(|it| it.scenario.clone()));
+        if !changes.is_empty() && exec_repro::command_of(&self.repro).is_none() {
+            let changes = Vec::from_iter(changes).join(", ");
+            sentence += &format!("; the check itself may depend on the changes in {changes}");
+        }
+        sentence
+    }
+
     fn print_result(
         &self,
         result: &Verification,
@@ -337,12 +357,7 @@ impl Case<'_> {
             Verdict::Undecided(_) => unknown("undecided"),
         };
         let symptom = result.failure.as_ref().and_then(|failure| failure.run.symptom());
-        let mut sentence = result.describe();
-        if result.verdict == Verdict::Fixed
-            && lost_checks::covers_only_exit_code(self.executor.subject(), &self.repro)
-        {
-            sentence += "; this covers only the exit code, not which tests ran";
-        }
+        let sentence = self.describe(result);
         let flags = self.options.limit.format_flags();
         let again =
             file.map(|it| format!("{} run {}{flags}", console.program, shell_quote_path(it)));

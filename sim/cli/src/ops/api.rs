@@ -1,7 +1,8 @@
-//! Adds the operations of `config.api` to a scenario, and points out descriptions that it could use.
+//! Adds the operations of `config.api` to a scenario, and points out descriptions that it could
+//! use.
 //!
-//! The operations are appended to the scenario's text, which repros store. A repro thus needs neither
-//! the description nor another trial.
+//! The operations are appended to the scenario's text, which repros store. A repro thus needs
+//! neither the description nor another trial.
 
 use crate::host::console::{Console, create_hang_watchdog};
 use crate::ops::repro_file::escape_newlines;

@@ -54,6 +54,9 @@ pub(crate) fn apply(
     if old.programs == new.programs {
         return;
     }
+    if let Some(name) = find_edited_check(&old, &new) {
+        return repro.notes.push(format!("{file} has changed the test, in {name}, {kept}"));
+    }
     let (mut programs, mut keys) = (json!(config.programs), Vec::new());
     merge(&json!(old.programs), &json!(new.programs), &mut programs, "", &mut keys);
     let Ok(programs) = Deserialize::deserialize(&programs) else {
@@ -63,6 +66,21 @@ pub(crate) fn apply(
     config.store_in(&mut repro.repro.plan);
     repro.repro.origin = edited;
     repro.notes.push(format!("using what has changed in {file}: {}", keys.join(", ")));
+}
+
+/// Returns an edited entry of `files` or `copy` that only a check or a driver names.
+fn find_edited_check<'c>(old: &'c Config, new: &Config) -> Option<&'c String> {
+    old.programs.iter().find_map(|(kind, program)| {
+        let edited = new.programs.get(kind)?;
+        let probe = program.ready.as_ref().and_then(|it| it.command.as_deref());
+        let checks = Vec::from_iter(old.cluster_commands().into_iter().map(|it| it.3).chain(probe));
+        program.files.keys().chain(program.copy.keys()).find(|name| {
+            let is_named = |words: &[String]| words.iter().any(|word| word.contains(*name));
+            let [before, after] =
+                [program, edited].map(|it| (it.files.get(*name), it.copy.get(*name)));
+            before != after && checks.iter().any(|it| is_named(it)) && !is_named(&program.command)
+        })
+    })
 }
 
 /// Returns `plan` without the settings that describe the system under test.

@@ -1,8 +1,8 @@
 //! Derives operations from API descriptions.
 //!
 //! `openapi` and `protobuf` read a description into endpoints. `servers` finds the service behind
-//! each, `requests` and `links` propose declarations, and `trial` keeps those that work in a running
-//! [`System`]. Names only order the proposals: the responses decide.
+//! each, `requests` and `links` propose declarations, and `trial` keeps those that work in a
+//! running [`System`]. Names only order the proposals: the responses decide.
 
 mod links;
 mod openapi;

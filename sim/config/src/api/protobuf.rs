@@ -52,12 +52,15 @@ impl Protos {
         let bytes =
             std::fs::read(&path).map_err(|error| format!("cannot read {entry}: {error}"))?;
         self.0.decode_file_descriptor_set(&*bytes).map(|()| None).map_err(|error| {
-            format!("{entry}: expected OpenAPI in a .json or .yaml file, a .proto file, or a descriptor set with its imports: {error}")
+            format!(
+                "{entry}: expected OpenAPI in a .json or .yaml file, a .proto file, or a \
+                     descriptor set with its imports: {error}"
+            )
         })
     }
 
-    /// Adds a file with its imports, which are searched for in the directories above it. Most imports
-    /// that a project lacks only define options, and are not needed.
+    /// Adds a file with its imports, which are searched for in the directories above it. Most
+    /// imports that a project lacks only define options, and are not needed.
     fn compile(&mut self, path: &Path, importers: &mut Vec<PathBuf>) -> Result<String, String> {
         let real = path.canonicalize().map_err(|error| format!("{}: {error}", path.display()))?;
         if importers.contains(&real) {

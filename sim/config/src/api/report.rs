@@ -29,7 +29,8 @@ impl Trial<'_> {
         Ok(())
     }
 
-    /// Returns the keys to add to `[config]`. Omitted operations are there with `skip`, for editing.
+    /// Returns the keys to add to `[config]`. Omitted operations are there with `skip`, for
+    /// editing.
     pub fn to_config(&self) -> Value {
         let (kind, port) = self.default_server.split_once(':').unwrap_or_default();
         let port: u16 = port.parse().unwrap_or_default();

@@ -232,7 +232,8 @@ impl<'a> Source<'a> {
             if let Some(other) = found.iter().find(|it| it.0 == found[0].0 && it.1 != found[0].1) {
                 let (place, first, second) = (self.place, &found[0].2.0, &other.2.0);
                 return Err(format!(
-                    "{place} fits both {first} and {second}; name one, as in `--api {first}={place}`"
+                    "{place} fits both {first} and {second}; name one, as in `--api \
+                     {first}={place}`"
                 ));
             }
             if !found.is_empty() {

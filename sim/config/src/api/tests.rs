@@ -50,7 +50,8 @@ fn bodies_come_from_examples_and_then_from_schemas() {
 fn large_description_loads_with_its_links_and_servers() {
     let mut root = json!({ "openapi": "3.0.0", "servers": [{ "url": "https://example.com/v2/" }] });
     for number in 1000..1500 {
-        let link = json!({ "operationId": format!("get {number}"), "parameters": { "id": "$response.body#/key" } });
+        let parameters = json!({ "id": "$response.body#/key" });
+        let link = json!({ "operationId": format!("get {number}"), "parameters": parameters });
         root["paths"][format!("/r{number}")]["post"]["responses"]["201"]["links"]["it"] = link;
         root["paths"][format!("/r{number}/:id")]["get"]["operationId"] =
             format!("get {number}").into();

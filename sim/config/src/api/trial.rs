@@ -4,7 +4,7 @@ use super::links::{self, Links, Producer};
 use super::requests::{STYLES, Writer, split_path};
 use super::servers::{self, Source};
 use super::{Args, Endpoint, Reply, System, to_name};
-use crate::programs::{Config, Declaration, Declarations, select_result};
+use crate::programs::{Argument, Config, Declaration, Declarations, select_result};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -64,6 +64,21 @@ pub struct Trial<'a> {
     pub(super) producers: Vec<Producer>,
     /// An operation that succeeds only within a session, and so shows whether that is alive.
     pub(super) private: Option<Declaration>,
+}
+
+/// Lists the 404 of an operation with a constant id, whose resource another operation may delete.
+fn allow_missing(mut declaration: Declaration) -> Declaration {
+    let path = declaration.line().split('?').next().unwrap_or_default();
+    let is_id =
+        |name: &str| links::id_stem(name).is_some() || path.contains(&format!("{{{name}}}"));
+    let mut constants = declaration.args.iter().filter(|it| matches!(it.1, Argument::Choice(_)));
+    if constants.any(|it| is_id(it.0))
+        && !declaration.absent.contains(&404)
+        && !declaration.accepts(404)
+    {
+        declaration.fails.push(404);
+    }
+    declaration
 }
 
 impl<'a> Trial<'a> {
@@ -252,7 +267,11 @@ impl<'a> Trial<'a> {
             {
                 continue;
             }
-            for style in STYLES {
+            // A write to the example's path would always replace the same resource.
+            let is_unlinked = !split_path(&endpoint.path).0.iter().all(has_id);
+            let mut styles = STYLES;
+            styles[..2].rotate_left(usize::from(is_unlinked && endpoint.method != "GET"));
+            for style in styles {
                 let written =
                     Writer { style, fixed: &fixed, captured: &captured, args: Links::new() }
                         .write(endpoint);
@@ -301,7 +320,7 @@ impl<'a> Trial<'a> {
                         &declaration.args,
                         &[first, second],
                     ));
-                    return self.keep(system, name, declaration);
+                    return self.keep(system, name, allow_missing(declaration));
                 }
                 once.get_or_insert((declaration, second.reply));
                 created.clear();

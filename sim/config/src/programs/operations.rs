@@ -19,8 +19,8 @@ pub type Declarations = BTreeMap<String, Declaration>;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Declaration {
-    /// The arguments by name: `"key"`, `"unique"`, or a table with one of `range`, `choice`, `size`,
-    /// `text` and `result`.
+    /// The arguments by name: `"key"`, `"unique"`, or a table with one of `range`, `choice`,
+    /// `size`, `text` and `result`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub args: BTreeMap<String, Argument>,
     /// The operation of `config.workload` that this one performs, such as `read`. The model adds

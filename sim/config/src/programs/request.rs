@@ -15,7 +15,8 @@ pub fn split_url(url: &str) -> Option<(&str, u16, String)> {
 }
 
 impl Config {
-    /// Converts `localhost` or a port of the host to the kind and the port behind it, if only one fits.
+    /// Converts `localhost` or a port of the host to the kind and the port behind it, if only one
+    /// fits.
     pub fn resolve_published<'a>(&'a self, host: &'a str, port: u16) -> (&'a str, u16) {
         let is_local = LOCAL_HOSTS.contains(&host);
         let mut found = Vec::new();

@@ -1,7 +1,7 @@
 //! Unary gRPC calls over HTTP/2 without TLS. Each call has a connection of its own.
 //!
-//! A response is converted to HTTP/1 with a JSON body, so that the keys of an operation mean the same
-//! for both protocols.
+//! A response is converted to HTTP/1 with a JSON body, so that the keys of an operation mean the
+//! same for both protocols.
 
 use serde_json::{Value, json};
 

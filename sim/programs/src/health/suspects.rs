@@ -13,7 +13,7 @@ use squall::engine::run::Outcome;
 use squall::engine::scenario::Waiver;
 use squall::engine::sim::StuckLink;
 use squall::prelude::*;
-use squall::sorted::VecMap;
+use squall::sorted::{VecMap, VecSet};
 use std::ops::Range;
 
 /// A check whose result is compared between a run and its control.
@@ -58,6 +58,8 @@ pub(crate) struct Findings {
     tries: VecMap<String, Vec<Try>>,
     /// The declared operations that got a server error or no response at any time.
     unreliable: Vec<String>,
+    /// See [`DeclaredWorkload::list_rejections`].
+    rejections: VecMap<String, (VecSet<u16>, Option<u16>)>,
     pub(crate) links: Links,
     pub(crate) read_back_end: Time,
     /// The JSON pointers that matched no successful response, each with its error message.
@@ -143,6 +145,14 @@ impl Findings {
         }
     }
 
+    /// Returns true if a suspect of `run` is a derived operation whose 4xx also occurs in this
+    /// control. Nobody has listed its statuses, and the two runs end with different data.
+    pub(crate) fn has_rejection_of(&self, topic: &Topic, run: &Findings) -> bool {
+        let Topic::Operation(name, ..) = topic else { return false };
+        let status = run.rejections.get(name).and_then(|it| it.1);
+        status.zip(self.rejections.get(name)).is_some_and(|(status, own)| own.0.contains(&status))
+    }
+
     /// Adds what the results of the declared operations show.
     fn add_results(&mut self, declared: &DeclaredWorkload) {
         self.unmatched_pointers = declared.unmatched_pointers();
@@ -208,6 +218,7 @@ impl Findings {
             if declared.has_server_failure(&name) {
                 self.unreliable.push(name.clone());
             }
+            self.rejections.insert(name.clone(), declared.list_rejections(&name));
             self.tries.insert(name, tries);
         }
     }
@@ -241,7 +252,8 @@ impl Findings {
 
 fn describe_waiver(operation: &str) -> String {
     format!(
-        "If this data is meant to be volatile, set `config.operations.{operation}.read_back = \"\"`."
+        "If this data is meant to be volatile, set `config.operations.{operation}.read_back = \
+         \"\"`."
     )
 }
 

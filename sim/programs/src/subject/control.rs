@@ -90,6 +90,7 @@ fn judge_suspects(
             comparison = run(&longer, &[])?.judge(&suspect.topic);
         }
         match comparison {
+            Comparison::Confirmed if control.has_rejection_of(&suspect.topic, findings) => {}
             Comparison::Confirmed if findings.has_faults => {
                 let stuck = findings.links.find_stuck(&control.links, plan.seed);
                 suspect.confirm(&stuck, outcome);

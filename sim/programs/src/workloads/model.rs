@@ -313,7 +313,7 @@ mod tests {
         };
         for (total, expected) in [(40, true), (41, false)] {
             let mut history = History::default();
-            (1..=50).for_each(|id| _ = history.add_pending(id, call(id, CounterOp::Add(2)), 0));
+            (1..=50).for_each(|id| history.add_pending(id, call(id, CounterOp::Add(2)), 0));
             history.complete(
                 51,
                 call(51, CounterOp::Read),

@@ -99,7 +99,9 @@ impl Recording {
         let mut parts: Vec<String> = text.split(" · ").map(String::from).collect();
         if let Some(requests) = self.folding().describe_requests(event.id) {
             parts[0] = requests;
-        } else if let Some(call) = self.operation(event.id).filter(|it| it.invoked != event.id) {
+        } else if let Some(call) =
+            self.operation(event.id).filter(|it| it.invoked != event.id || it.completed.is_none())
+        {
             let result =
                 call.answer.as_ref().map_or(format!("→ {}", call.ended), |it| format!("= {it}"));
             parts[0] = to_single_line(&format!("{} {result}", call.operation));

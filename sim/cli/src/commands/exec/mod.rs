@@ -22,6 +22,7 @@ use runner::{Failure, Runner, Trial, Unit};
 use scenario::Template;
 use squall_explore::RunHandles;
 use std::ops::RangeInclusive;
+use std::path::Path;
 
 /// What `go test -json` passes to a test binary.
 const GO_JSON_FLAG: &str = "-test.v=test2json";
@@ -104,11 +105,7 @@ pub(crate) fn exec(
     let template = Template::new(subject, options, &directory, console)?;
     let mut store = Store::new(options.out.as_deref(), &directory, console)?;
     let program = store.preserve(files::locate(&options.command[0], console)?)?;
-    let (mut command, harness) = (options.command.clone(), Harness::detect(&program));
-    command[0] = program.to_string_lossy().into_owned();
-    if harness == Some(Harness::Go) {
-        store.outputs = redirect_go_outputs(&mut command);
-    }
+    let (command, harness) = prepare_command(options, &program, &mut store);
     options.outputs.iter().try_for_each(|path| store.add_output(path, &directory))?;
 
     let handles = RunHandles::with_new_cache();
@@ -160,6 +157,20 @@ pub(crate) fn exec(
         0 => Ok(Exit::Fine),
         code => Err(CliError::CommandFailed(code)),
     }
+}
+
+/// Returns the command as the node runs it, and its harness. Adds a Go test's outputs to `store`.
+fn prepare_command(
+    options: &ExecArgs,
+    program: &Path,
+    store: &mut Store,
+) -> (Vec<String>, Option<Harness>) {
+    let (mut command, harness) = (options.command.clone(), Harness::detect(program));
+    command[0] = program.to_string_lossy().into_owned();
+    if harness == Some(Harness::Go) {
+        store.outputs = redirect_go_outputs(&mut command);
+    }
+    (command, harness)
 }
 
 /// Returns one `Unit` per test, or an empty list if the command must run as a whole.

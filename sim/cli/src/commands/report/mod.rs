@@ -140,11 +140,7 @@ fn render_report(
     // The page abbreviates the name in places, where redaction would no longer recognise it.
     plan.name = paths.portable_path(&plan.name);
     secrets::hide_in_plan(plan);
-    let shrunk_from = origin.filter(|_| is_shrunk).map(|origin| Origin {
-        scenario: paths.portable_path(&origin.scenario),
-        sets: origin.sets.iter().map(|set| secrets::hide_in_override(set)).collect(),
-        ..origin
-    });
+    let shrunk_from = origin.filter(|_| is_shrunk).map(|origin| to_shareable(origin, &paths));
     let program = paths.portable_program(&console.program);
     let arguments = format_portable_arguments(&options.source, seed, &paths);
     let commands: Vec<String> =
@@ -152,6 +148,11 @@ fn render_report(
     let html =
         squall_replay::render_html(&recording, shrunk_from.as_ref(), &commands, findings.as_ref());
     Ok(ReportPage { html: paths.redact(&html), is_incomplete })
+}
+
+fn to_shareable(origin: Origin, paths: &HostPaths) -> Origin {
+    let sets = origin.sets.iter().map(|set| secrets::hide_in_override(set)).collect();
+    Origin { scenario: paths.portable_path(&origin.scenario), sets, ..origin }
 }
 
 /// Formats the arguments that select the run, without an absolute path.

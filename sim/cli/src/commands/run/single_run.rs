@@ -180,11 +180,7 @@ fn run_plan(
     let pinned = pinned.transpose()?;
     if let (Some(trace), Some(path)) = (trace, &options.trace) {
         trace.finish(&run.report)?;
-        console.flush()?;
-        console.eprint_line(&format!("trace written to {path}"));
-    }
-    if options.pin.is_some() || options.trace.is_some() {
-        secrets::note_stored(&run.plan, console);
+        announce_file(&format!("trace written to {path}"), &run.plan, console)?;
     }
     let stopped = breakpoint.map_or(Ok(()), Breakpoint::finish);
     stopped.map_err(|error| CliError::Usage(format!("--break: {error}")))?;
@@ -207,9 +203,16 @@ fn pin<'p>(
     let repro = finished.to_pinned_repro(executor, case.origin.clone())?;
     let repro = StoredRepro::new(repro, case.is_shrunk);
     repro_file::write(path, &repro)?;
-    console.flush()?;
-    console.eprint_line(&format!("repro written to {path}"));
+    announce_file(&format!("repro written to {path}"), &repro.plan, console)?;
     Ok((path, repro))
+}
+
+/// Prints `message` about a file that stores `plan`, and names the secrets that it can have.
+fn announce_file(message: &str, plan: &Plan, console: &mut Console<'_>) -> Result<(), CliError> {
+    console.flush()?;
+    console.eprint_line(message);
+    secrets::note_stored(plan, console);
+    Ok(())
 }
 
 /// Executes the requested run. Unlike reruns, it prints its events and shows progress.

@@ -11,7 +11,7 @@ use crate::workloads::model::{Answer, WorkloadModel};
 use serde_json::{Value, json};
 use squall::engine::stream::StreamKind;
 use squall::prelude::*;
-use squall::sorted::VecMap;
+use squall::sorted::{VecMap, VecSet};
 use std::collections::BTreeMap;
 
 /// An idempotent call is not retried once this many of its attempts may have taken effect.
@@ -263,6 +263,20 @@ impl DeclaredWorkload {
         let journal = self.journal.borrow();
         let mut sent = journal.records.iter().filter(|it| it.call.name == name && it.attempts > 0);
         sent.any(|it| it.result.is_none() && !(400..500).contains(&it.status))
+    }
+
+    /// Returns the 4xx statuses of a derived operation that may depend on the data, such as that of
+    /// an empty cart, and that of its last failure. A 404 for a created resource does not count.
+    pub(crate) fn list_rejections(&self, name: &str) -> (VecSet<u16>, Option<u16>) {
+        let (journal, is_derived) = (self.journal.borrow(), self.declarations[name].derived);
+        let failed =
+            journal.records.iter().filter(|it| it.call.name == name && it.result.is_none());
+        let mut statuses = failed.map(|it| match it.status {
+            404 if !it.targets.is_empty() => None,
+            400 | 402..500 if is_derived => Some(it.status),
+            _ => None,
+        });
+        (statuses.clone().flatten().collect(), statuses.next_back().flatten())
     }
 
     /// Returns the entries of `Observations::succeeded_operations`.

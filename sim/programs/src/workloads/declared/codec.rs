@@ -65,8 +65,8 @@ impl Invocation<'_> {
         })
     }
 
-    /// If `received` redirects within the server, returns the next hop. A `301` or `302` is followed
-    /// only for a `GET`, because it does not say whether a write took effect.
+    /// If `received` redirects within the server, returns the next hop. A `301` or `302` is
+    /// followed only for a `GET`, because it does not say whether a write took effect.
     pub(crate) fn next_hop(
         self,
         received: &[u8],

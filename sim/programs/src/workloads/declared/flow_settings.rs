@@ -122,7 +122,8 @@ fn find_problem(
     } else if !capture.iter().all(is_valid) {
         (
             "capture",
-            "a capture needs a name other than `account`; `json` is a pointer such as `/token`, and `regex` has a group",
+            "a capture needs a name other than `account`; `json` is a pointer such as `/token`, \
+             and `regex` has a group",
         )
     } else if !expect.is_empty()
         && (read_back.is_none() || !expect.keys().all(|it| it.starts_with('/')))
@@ -131,7 +132,8 @@ fn find_problem(
     } else if declaration.awaits_read_back(config.session.is_some()) && !has_tries {
         (
             "read_back",
-            "this `read_back` needs `checks.recovers_within`, the property `serves`, and a consistency other than `convergent`",
+            "this `read_back` needs `checks.recovers_within`, the property `serves`, and a \
+             consistency other than `convergent`",
         )
     } else {
         let is_known = |name: &str| {

@@ -53,7 +53,7 @@ impl DeclaredWorkload {
         let declaration = &self.declarations[&call.name];
         let (has_captures, status) = (self.observe(request, response), response.status);
         let is_absent = declaration.absent.contains(&status);
-        if !is_absent && !(declaration.accepts(status) && has_captures) {
+        if !(is_absent || declaration.accepts(status) && has_captures) {
             let is_rejected =
                 declaration.derived && call.model.is_none() && (400..500).contains(&status);
             return if is_rejected || declaration.fails.contains(&status) {

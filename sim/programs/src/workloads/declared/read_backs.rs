@@ -1,7 +1,7 @@
 //! Reads writes back one at a time, in the session that made them, and waits for expected values.
 //!
-//! This applies to an operation that is derived or has `expect`, and to all with `config.session`. The
-//! others use the engine's final reads.
+//! This applies to an operation that is derived or has `expect`, and to all with `config.session`.
+//! The others use the engine's final reads.
 
 use super::DeclaredWorkload;
 use super::attempts::{Journal, Record};

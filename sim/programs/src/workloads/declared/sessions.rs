@@ -1,7 +1,8 @@
 //! The state of each client's session: its progress through the login, its cookies and its values.
 //!
-//! The steps of a session are ordinary calls, which take the place of those that a client draws until
-//! it is logged in. They are thus in the history, and a shrunk plan keeps those that it needs.
+//! The steps of a session are ordinary calls, which take the place of those that a client draws
+//! until it is logged in. They are thus in the history, and a shrunk plan keeps those that it
+//! needs.
 
 use super::DeclaredWorkload;
 use super::call::Args;
