@@ -200,7 +200,7 @@ fn path_sources(
     sources
 }
 
-/// Returns the source of a field that is named after another resource, such as `author_id`.
+/// Returns the source of a field such as `author_id`: that resource, or a result with that field.
 fn field_source(endpoint: &Endpoint, name: &str, producers: &[Producer]) -> Option<String> {
     let stem = id_stem(name);
     let is_own = stem.as_deref() == Some("");
@@ -213,7 +213,13 @@ fn field_source(endpoint: &Endpoint, name: &str, producers: &[Producer]) -> Opti
         noun if is_own => wanted.starts_with(&noun),
         noun => wanted == noun || stem.is_some() && wanted.ends_with(&noun),
     };
-    producers.iter().filter(fits).min_by_key(|it| it.is_list)?.sources(name).into_iter().next()
+    let has_field = |it: &&Producer| {
+        let is_id = stem.is_some() || endpoint.path.contains(&format!("{{{name}}}"));
+        let mut returned = it.pointers.iter().filter(|it| !it.contains('{'));
+        is_id && !is_own && returned.any(|it| simplify(last_key(it)) == simplify(name))
+    };
+    let candidates = producers.iter().filter(fits).chain(producers.iter().filter(has_field));
+    candidates.min_by_key(|it| it.is_list)?.sources(name).into_iter().next()
 }
 
 /// Returns the sets of links to try. The last one has none for the last path parameter.

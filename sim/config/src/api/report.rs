@@ -6,8 +6,9 @@ use crate::programs::Declaration;
 use serde_json::{Map, Value, json};
 use squall_engine::scenario::error::closest_match;
 
-const ADVICE: [&str; 2] = [
+const ADVICE: [&str; 3] = [
     "  to override an argument: --set 'config.operations.NAME.args.ARG.choice=[VALUE]'",
+    "  to take it from a result: --set config.operations.NAME.args.ARG.result=OTHER/POINTER",
     "  to exclude an operation: --set config.operations.NAME.skip=true",
 ];
 
@@ -119,6 +120,13 @@ impl Trial<'_> {
                 if checked.is_empty() { "nothing, so lost writes go unnoticed" } else { &checked }
             ),
         ];
+        let posts =
+            self.working.iter().filter(|it| it.1.derived && it.1.line().starts_with("POST "));
+        let unchecked =
+            Vec::from_iter(posts.filter(|it| it.1.read_back.is_none()).map(|it| &**it.0));
+        lines.extend(
+            unchecked.first().map(|_| format!("  not read back: {}", unchecked.join(", "))),
+        );
         lines.extend(self.list_omitted(true).iter().map(|it| format!("  left out: {it}")));
         lines.extend(self.list_omitted(false).iter().map(|it| format!("  never succeeded: {it}")));
         if !self.omitted.is_empty() {

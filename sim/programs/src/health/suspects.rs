@@ -182,6 +182,11 @@ impl Findings {
                 self.passed.push(Topic::Durable(name.clone(), field.clone()));
             }
         }
+        if let Some((outage, loss)) = self.suspects.first_mut().zip(state.losses.first())
+            && matches!(outage.topic, Topic::Operation(..))
+        {
+            outage.failure.failure.sentence += &format!("; data may be lost too: {}", loss.message);
+        }
         for Loss { operation, field, reason, message, witnesses, .. } in state.losses.clone() {
             let sentence = format!(
                 "{message}; without faults, all such writes are read back. {}",

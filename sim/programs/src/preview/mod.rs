@@ -77,6 +77,11 @@ pub(crate) fn describe(bytes: &[u8]) -> String {
     decode(bytes).unwrap_or_else(|| hex_dump(bytes))
 }
 
+/// Describes an HTTP response with enough of its body for a validation error.
+pub(crate) fn describe_at_length(response: &[u8]) -> String {
+    truncate(&without_escapes(&http1::describe(response).unwrap_or_default()), 3 * MAX_CHARS)
+}
+
 fn decode(bytes: &[u8]) -> Option<String> {
     let decoders = [describe_redis, http1::describe, http1::describe_gzip, describe_text];
     decoders.into_iter().find_map(|describe| describe(bytes)).map(|preview| shorten(&preview))

@@ -201,7 +201,7 @@ impl Booted<'_> {
                 Invocation { declaration, args, session: has_session.then_some(&self.session) };
             let (response, bytes) =
                 self.exchange(declaration, &self.codec.encode(invocation, &hop)?)?;
-            let summary = preview::describe(&bytes);
+            let summary = preview::describe_at_length(&bytes);
             if has_session {
                 self.session
                     .observe(declaration, &response)

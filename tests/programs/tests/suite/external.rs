@@ -258,10 +258,10 @@ fn old_address_is_unreachable_if_the_fault_says_so() {
 
 fn invalid_requests_are_refused() {
     for (request, problem) in [
-        ("web:80/", "expected `METHOD SERVICE:PORT/PATH BODY`"),
-        ("get web/", "expected `METHOD"),
+        ("GET", "expected `METHOD SERVICE:PORT/PATH BODY`"),
+        ("GET web/ -u ann", "unknown option `-u`"),
         ("GET web:http/", "expected `METHOD"),
-        ("GET localhost:80/", "`localhost` is neither a node nor one of web"),
+        ("GET localhost:81/", "`localhost` is neither a node nor one of web"),
         ("GET https://web/", "squall sends no TLS"),
     ] {
         let checks = &format!("requests = ['{request}']");

@@ -32,7 +32,15 @@ impl DeclaredWorkload {
             let repeated = writes.values().filter(|same| same.len() > 1);
             let reused = repeated.filter(|same| !same.iter().any(|it| is_passed_on(it)));
             if let Some(same) = reused.min_by_key(|same| same[1].event) {
-                results.push((name.clone(), Some(describe_reuse(same[0], same[1], reader))));
+                results.push((
+                    name.clone(),
+                    Some(describe_reuse(
+                        same[0],
+                        same[1],
+                        reader,
+                        &self.address_of(same[0]).0.join(", "),
+                    )),
+                ));
             } else if writes.len() > 1 {
                 results.push((name.clone(), None));
             }
@@ -58,14 +66,14 @@ fn read_back_arguments(write: &Record, reader: &Declaration) -> Option<String> {
     has_id.then(|| Value::from(values).to_string())
 }
 
-fn describe_reuse(first: &Record, second: &Record, reader: &str) -> PropertyFailure {
+fn describe_reuse(first: &Record, second: &Record, reader: &str, id: &str) -> PropertyFailure {
     let [one, other] = [first, second].map(|it| {
         let result = it.result.as_ref().map(ToString::to_string).unwrap_or_default();
         format!("{}'s {} returned {result}", it.process, it.call)
     });
     let sentence = format!(
         "{one}, and later {other}, so `{reader}` can read back only one of these acknowledged \
-         writes; without faults, no id repeats."
+         writes, which share the id {id}; without faults, no id repeats."
     );
     PropertyFailure::new("id-reused", sentence).with_witnesses([first.event, second.event])
 }

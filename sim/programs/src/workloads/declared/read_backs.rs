@@ -76,7 +76,7 @@ impl DeclaredWorkload {
     }
 
     /// Returns the values by which a write's reader addresses it, and whether the write chose them.
-    fn address_of(&self, write: &Record) -> (Vec<String>, bool) {
+    pub(super) fn address_of(&self, write: &Record) -> (Vec<String>, bool) {
         let reader = &self.declarations
             [self.declarations[&write.call.name].read_back.as_deref().unwrap_or_default()];
         let sources =
