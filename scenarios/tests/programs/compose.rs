@@ -74,7 +74,7 @@ pub(crate) fn services_are_translated_and_other_keys_are_listed() {
     assert_has_lines(
         &scenario,
         r#"nodes = { proxy = 1, orders = 2, shop-cache = 1, migrate = 1 }
-        start = "ready"
+        start = "shared"
         ready = { port = 80 }
         copy."conf.d" = "conf"
         command = ["./bin/orders", "--config", "/srv/orders/main conf", "--level", "info"]

@@ -14,6 +14,7 @@ mod needs;
 mod operations;
 mod scaffold;
 mod signals;
+mod snapshots;
 mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
@@ -66,6 +67,10 @@ fn container_trials() -> impl IntoIterator<Item = Trial> {
         containers::restarted_server_needs_no_so_reuseaddr,
         containers::habits_of_compose_files_and_entrypoints_work,
         containers::image_saved_on_another_platform_is_found_in_its_index,
+        snapshots::first_seeds_have_several_boots_except_in_older_plans,
+        snapshots::copies_of_a_container_have_the_same_output,
+        snapshots::runs_from_one_snapshot_do_not_see_each_other,
+        snapshots::sweep_names_the_node_that_boots_again,
     ]
 }
 

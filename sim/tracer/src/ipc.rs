@@ -216,6 +216,13 @@ pub(crate) enum SnapshotRequest {
     EndRun,
 }
 
+/// What prevents a snapshot of a node.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Obstacle {
+    pub(crate) node: String,
+    pub(crate) reason: String,
+}
+
 /// An event that the simulator delivers to a node.
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -761,6 +768,8 @@ pub struct Response {
     /// The size in bytes of a new copy of a node, or `None` if the node could not be copied. After
     /// [`SnapshotRequest::EndRun`], the resident memory of the tracer itself.
     pub(crate) memory: Option<u64>,
+    /// Why [`SnapshotRequest::Save`] has failed.
+    pub(crate) obstacle: Option<Box<Obstacle>>,
 }
 
 /// The tracer's reply to its settings or to a request.

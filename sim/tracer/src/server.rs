@@ -102,7 +102,8 @@ impl Server {
                 coverage.replace(settings.measures_coverage.then(Coverage::default));
                 let _ = std::fs::remove_dir_all(host.scratch().join("cores"));
             }
-            return Ok(Response { memory, ..Response::default() });
+            let obstacle = self.snapshots.obstacle.take();
+            return Ok(Response { memory, obstacle, ..Response::default() });
         }
         if let Some(request) = &request.dump {
             let dumps =

@@ -36,7 +36,7 @@ use yaml::{Node, Value};
 const DEFAULTS: &str = include_str!("defaults.yaml.txt");
 /// The comments of generated scenarios, each with the key that it explains.
 const COMMENTS: [(&str, &str); 6] = [
-    ("config.start", "Time 0 and the faults wait until every program is ready."),
+    ("config.start", "Faults wait until all are ready. With `\"ready\"`, no seeds share a boot."),
     (
         "chaos.crash",
         "With `unsynced = \"keep\"`, a crash is a kill. `\"random\"` adds power losses.",

@@ -17,7 +17,7 @@ pub enum Start {
     Boot,
     /// Time 0 is when all programs are ready and `setup` has run.
     Ready,
-    /// Like `ready`, but 16 consecutive seeds have the same boot, which a sweep runs only once.
+    /// Like `ready`, but up to 16 consecutive seeds have the same boot, which a sweep runs once.
     Shared,
 }
 

@@ -52,6 +52,8 @@ plan_keys! {
     Strace = "strace",
     /// Set if the writes of containers before time 0 are durable.
     DurableStart = "durable_start",
+    /// Set if the first 16 seeds have three shared boots, so that a short sweep has several.
+    SplitsFirstBoot = "splits_first_boot",
     /// Makes each change to a file a step at which a fault can begin.
     ChangeSteps = "change_steps",
     /// The run's duration before shrinking. Programs derive their deadlines from it.
@@ -89,6 +91,18 @@ impl ProgramPlan<&Plan> {
 
     pub fn shares_boot(self) -> bool {
         self.0.config["start"] == "shared"
+    }
+
+    /// Returns the first seed that has the same boot as `seed`.
+    pub fn boot_seed(self, seed: u64) -> u64 {
+        let is_split = self.0.config[PlanKey::SplitsFirstBoot.name()] == true;
+        let seeds_per_boot = match seed {
+            _ if !self.shares_boot() => 1,
+            0..8 if is_split => 4,
+            8..16 if is_split => 8,
+            _ => 16,
+        };
+        seed - seed % seeds_per_boot
     }
 
     pub fn starts_when_ready(self) -> bool {

@@ -18,6 +18,7 @@ use squall_engine::scenario::protocol_info::ASSERTIONS;
 use squall_engine::subject::{PlanError, ProgramPlan, Subject};
 use squall_engine::trace::Reader;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -228,6 +229,14 @@ struct WorkerState {
     watchdog: Mutex<Watchdog>,
 }
 
+/// The tasks that a thread has claimed and not yet started.
+#[derive(Default)]
+struct Claim {
+    numbers: Range<u64>,
+    /// The thread's latest plan, if that shares its boot with other seeds.
+    shared_plan: Option<Plan>,
+}
+
 /// State shared by all worker threads of a sweep.
 struct SharedState<'a> {
     sweep: &'a Sweep<'a>,
@@ -264,14 +273,28 @@ impl SharedState<'_> {
         self.stop.load(Ordering::Relaxed) || self.host.enough()
     }
 
-    /// Claims the next task with an index below `end`. Returns `None` if there is none or the sweep
-    /// is stopping.
-    fn next_task(&self, end: u64) -> Option<Task> {
+    /// Returns a thread's next task with an index below `end`. Returns `None` if there is none or
+    /// the sweep is stopping.
+    fn next_task(&self, claim: &mut Claim, end: u64) -> Option<Task> {
         if self.should_stop() {
             return None;
         }
-        let number = self.next.fetch_add(1, Ordering::Relaxed);
-        if number < end { self.sweep.space.task(number) } else { None }
+        if claim.numbers.is_empty() {
+            let mut first = self.next.load(Ordering::Relaxed);
+            let count = claim.shared_plan.as_ref().map_or(1, |it| self.batch_size(it, first, end));
+            first = self.next.fetch_add(count, Ordering::Relaxed);
+            claim.numbers = first..first.saturating_add(count).min(end);
+        }
+        self.sweep.space.task(claim.numbers.next()?)
+    }
+
+    /// Counts the tasks from `first` on that have the same boot, up to a thread's share of the
+    /// remaining tasks. One thread claims them all, because threads cannot share snapshots.
+    fn batch_size(&self, plan: &Plan, first: u64, end: u64) -> u64 {
+        let space = &self.sweep.space;
+        let share = end.min(space.run_count()).saturating_sub(first) / self.workers.len() as u64;
+        let boot_of = |number| space.task(number).map(|it| ProgramPlan(plan).boot_seed(it.seed));
+        1 + (1..share).take_while(|later| boot_of(first + later) == boot_of(first)).count() as u64
     }
 
     /// Drains the feedback that all threads collected during the current generation.
@@ -286,6 +309,7 @@ impl SharedState<'_> {
         worker: &WorkerState,
         strategy: &dyn Strategy,
         task: Task,
+        claim: &mut Claim,
         handles: &RunHandles,
     ) -> Result<(), SweepError> {
         let variant = &self.sweep.lanes[task.lane];
@@ -295,6 +319,7 @@ impl SharedState<'_> {
         let mut run =
             |plan| run_for_strategy(strategy, (task, plan), subject, self.host, watchdog, handles);
         let shares_boot = subject.starts_programs() && ProgramPlan(&plan).shares_boot();
+        claim.shared_plan = shares_boot.then(|| plan.clone());
         let (mut finished, states) = if shares_boot {
             confirm_failure(handles, || run(plan.clone()))?
         } else {
@@ -398,9 +423,11 @@ impl SharedState<'_> {
 fn run_worker(shared: &SharedState<'_>, thread: usize, strategy: &dyn Strategy, end: u64) {
     let worker = &shared.workers[thread];
     let handles = RunHandles::with_new_cache().with_coverage(shared.host.code_coverage());
-    while let Some(task) = shared.next_task(end) {
+    let mut claim = Claim::default();
+    while let Some(task) = shared.next_task(&mut claim, end) {
         shared.host.set_current_task(thread, Some(task));
-        let result = catch_internal(|| shared.run_task(worker, strategy, task, &handles));
+        let result =
+            catch_internal(|| shared.run_task(worker, strategy, task, &mut claim, &handles));
         shared.host.set_current_task(thread, None);
         match result {
             Ok(Ok(())) => {}

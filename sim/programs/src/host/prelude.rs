@@ -5,7 +5,7 @@
 //! output and failures are reported at the node's first event.
 
 use super::Run;
-use crate::config::{Client, Config, Start, kind_of};
+use crate::config::{Client, Config, kind_of};
 use crate::process::{Now, Supervisor};
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
@@ -18,7 +18,6 @@ use squall_tracer::ipc::Input;
 
 pub(super) const PACKET_LATENCY: Span = Span::micros(500);
 pub(super) const SYNC_LATENCY: Span = Span::millis(1);
-const SEEDS_PER_BOOT: u64 = 16;
 /// The wall time at time 0 before any clock offset, in Unix nanoseconds: 2025-01-01T00:00:00Z.
 const WALL_EPOCH: u64 = 1_735_689_600_000_000_000;
 
@@ -39,7 +38,13 @@ struct Prelude<'r> {
 
 /// Boots the nodes before time 0, and runs them until all programs are ready and the setup commands
 /// have succeeded. Returns early if a program fails or [`Run::error`] is set.
-pub(crate) fn run(run: &Run, plan: &Plan, config: &Config, options: &mut RunOptions<'_>) {
+pub(crate) fn run(
+    run: &Run,
+    plan: &Plan,
+    config: &Config,
+    seed: u64,
+    options: &mut RunOptions<'_>,
+) {
     let mut prelude = Prelude {
         run,
         tracker: options.tracker.as_deref(),
@@ -50,8 +55,6 @@ pub(crate) fn run(run: &Run, plan: &Plan, config: &Config, options: &mut RunOpti
         wakes: VecMap::new(),
         pending: VecMap::new(),
     };
-    let shares_boot = config.start == Start::Shared;
-    let seed = if shares_boot { plan.seed - plan.seed % SEEDS_PER_BOOT } else { plan.seed };
     for node in run.roster.nodes().filter(|node| !run.roster.is_spare(*node)) {
         let program = config.programs.get(kind_of(node, &run.roster)).cloned().unwrap_or_default();
         let name = format!("{} before time 0", run.roster.name(node));

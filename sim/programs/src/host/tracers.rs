@@ -3,10 +3,11 @@
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::subject::PlanError;
 use squall::engine::units::Bytes;
-use squall::prefix_cache::PrefixCache;
+use squall::prefix_cache::{PrefixCache, RepeatedBoot};
 use squall_tracer::ipc::{Request, Response, Settings};
 use squall_tracer::{Error, Reuse, Tracer};
 use std::rc::Rc;
+use std::time::Instant;
 
 const MEMORY_VARIABLE: &str = "SQUALL_SNAPSHOT_MEMORY";
 /// One tracer for plans with power losses and one for plans without, since their settings differ.
@@ -30,6 +31,8 @@ fn with_idle<T>(cache: &PrefixCache, action: impl FnOnce(&mut IdleTracers) -> T)
 pub(super) struct LeasedTracer {
     tracer: Option<Tracer>,
     cache: Option<PrefixCache>,
+    /// If a shared mount rules out the cache: that cache, and when the boot began.
+    unshared_boot: Option<(PrefixCache, Instant)>,
     pub(super) tracker: Option<Rc<dyn HandlerTracker>>,
 }
 
@@ -50,19 +53,21 @@ pub(super) fn snapshot_memory() -> Result<Option<u64>, PlanError> {
 
 impl LeasedTracer {
     /// Starts a tracer, or takes one from the cache. `memory` is the result of [`snapshot_memory`].
+    #[expect(clippy::disallowed_methods, reason = "the boot is timed only for a note")]
     pub(super) fn start(
         settings: &Settings,
         cache: Option<PrefixCache>,
         memory: Option<u64>,
     ) -> Result<LeasedTracer, Error> {
         let saves_output = settings.keep.is_some() || settings.syscall_log.is_some();
-        let cache = cache.filter(|cache| {
+        let mut cache = cache.filter(|cache| {
             !saves_output
                 && !cache.is_bypassed()
-                && !settings.has_shared_mounts
                 && memory != Some(0)
                 && !with_idle(cache, |idle| idle.is_disabled)
         });
+        let unshared_boot =
+            cache.take_if(|_| settings.has_shared_mounts).map(|it| (it, Instant::now()));
         let tracer = match &cache {
             None => Tracer::start(settings)?,
             Some(cache) => with_idle(cache, |IdleTracers { tracers, .. }| {
@@ -76,7 +81,7 @@ impl LeasedTracer {
                 Tracer::start_with_cache(settings, memory / TRACERS_MAX as u64)
             })?,
         };
-        Ok(LeasedTracer { tracer: Some(tracer), cache, tracker: None })
+        Ok(LeasedTracer { tracer: Some(tracer), cache, unshared_boot, tracker: None })
     }
 
     pub(super) fn get(&mut self) -> &mut Tracer {
@@ -92,6 +97,10 @@ impl LeasedTracer {
     }
 
     pub(super) fn expect_branches(&mut self) {
+        if let Some((cache, started)) = self.unshared_boot.take() {
+            let (obstacle, host_time) = ("nodes share a writable mount".into(), started.elapsed());
+            cache.repeated_boots().push(RepeatedBoot { node: None, obstacle, host_time });
+        }
         let tracker = self.tracker.clone();
         self.get().expect_branches(&|| tracker.iter().for_each(|it| it.makes_progress()));
     }
@@ -103,6 +112,10 @@ impl Drop for LeasedTracer {
         if tracer.has_used_cache() {
             cache.record_reuse();
         }
+        tracer.visit_repeated_boots(&mut |node, obstacle, host_time| {
+            let (node, obstacle) = (Some(node.to_string()), obstacle.to_string());
+            cache.repeated_boots().push(RepeatedBoot { node, obstacle, host_time });
+        });
         with_idle(cache, |idle| match tracer.end_run() {
             Reuse::Possible => idle.tracers.push(tracer),
             Reuse::Never => *idle = IdleTracers { tracers: Vec::new(), is_disabled: true },

@@ -381,6 +381,7 @@ fn start_run<P: ProgramProtocol>(
 ) -> Result<StartedRun<P>, PlanError> {
     moving::check_architecture(plan)?;
     require_installed(check_needs(plan))?;
+    let boot_seed = squall::engine::subject::ProgramPlan(plan).boot_seed(plan.seed);
     let SplitPlan {
         mut plan,
         spares_load,
@@ -414,7 +415,7 @@ fn start_run<P: ProgramProtocol>(
         run.connect_tracker(tracker);
     }
     if run.has_prelude {
-        prelude::run(&run, &plan, &programs, options);
+        prelude::run(&run, &plan, &programs, boot_seed, options);
     }
     if let Some(error) = run.error() {
         return Err(error);

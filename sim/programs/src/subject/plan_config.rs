@@ -38,6 +38,7 @@ impl SplitPlan {
         let checksums = take_key(&mut plan.config, PlanKey::Checksums)?;
         take_key::<RecordedHost>(&mut plan.config, PlanKey::Host)?;
         take_key::<String>(&mut plan.config, PlanKey::FilesFrom)?;
+        take_key::<bool>(&mut plan.config, PlanKey::SplitsFirstBoot)?;
         let has_durable_start = take_key(&mut plan.config, PlanKey::DurableStart)?;
         let tracing = TracerOptions {
             syscall_log: take_key(&mut plan.config, PlanKey::Strace)?,
@@ -210,6 +211,9 @@ pub(super) fn prepare_containers(
 ) -> Result<(), InvalidSetting> {
     if config.start != Start::Boot && config.programs.values().any(Program::has_image) {
         table[PlanKey::DurableStart.name()] = true.into();
+        if config.start == Start::Shared {
+            table[PlanKey::SplitsFirstBoot.name()] = true.into();
+        }
     }
     for resolved in mounts::resolve(config, &Roster::new(&scenario.cluster, &[]))? {
         let mounts::Resolved { kind, source, mount, digest, fits_disk } = resolved;

@@ -9,7 +9,7 @@
 use super::process::Process;
 use super::{decode, encode};
 use crate::error::{During, Error};
-use crate::ipc::{Input, Reply, Request, SnapshotRequest, Warning};
+use crate::ipc::{Input, Obstacle, Reply, Request, Response, SnapshotRequest, Warning};
 use std::time::{Duration, Instant};
 
 const ROOT: usize = 0;
@@ -68,8 +68,18 @@ struct Cursor {
     copy_time: Duration,
 }
 
+/// The end of a node's boot, at which the tracer has refused a snapshot.
+#[derive(Debug)]
+pub(super) struct RefusedBoot {
+    entry: usize,
+    pub(super) obstacle: Obstacle,
+    /// The time that the current run has spent on repeating the requests up to `entry`.
+    pub(super) repeated: Duration,
+}
+
 #[derive(Debug)]
 pub(super) struct Cache {
+    pub(super) refused_boots: Vec<RefusedBoot>,
     pub(super) settings: Vec<u8>,
     pub(super) has_hit: bool,
     memory: u64,
@@ -86,17 +96,17 @@ fn now() -> Instant {
     Instant::now()
 }
 
-/// Sends a snapshot request, and returns [`Response::memory`](crate::ipc::Response). Errors are
-/// ignored here: if the tracer has failed, the next request reports it.
-fn control(process: &mut Process, node: usize, snapshot: SnapshotRequest) -> Option<u64> {
+/// Sends a snapshot request. Ignores errors: if the tracer has failed, the next request says so.
+fn control(process: &mut Process, node: usize, snapshot: SnapshotRequest) -> Response {
     let request = Request { node: node as u32, snapshot: Some(snapshot), ..Request::default() };
-    decode(&process.exchange(&encode(&request).ok()?).ok()?).ok()?.memory
+    encode(&request).and_then(|it| decode(&process.exchange(&it)?)).unwrap_or_default()
 }
 
 impl Cache {
     pub(super) fn new(settings: Vec<u8>, memory: u64) -> Cache {
         Cache {
             settings,
+            refused_boots: Vec::new(),
             has_hit: false,
             memory,
             entries: vec![Entry::default()],
@@ -217,12 +227,16 @@ impl Cache {
             path.push(entry);
             entry = self.entries[entry].parent;
         }
+        let restored_at = now();
         while let Some(entry) = path.pop() {
             progress();
             let (started, Entry { request, reply, children, is_crash, .. }) =
                 (now(), &self.entries[entry]);
             if process.exchange(request)? != *reply {
                 return Ok(false);
+            }
+            if let Some(boot) = self.refused_boots.iter_mut().find(|it| it.entry == entry) {
+                boot.repeated += restored_at.elapsed();
             }
             let Cursor { unsaved, repeated, refused_at, copy_time, .. } = &mut self.cursors[node];
             *unsaved += started.elapsed();
@@ -246,20 +260,21 @@ impl Cache {
             return false;
         };
         self.snapshots[index..].rotate_left(1);
-        control(process, node, SnapshotRequest::Restore(Some(entry))).is_some()
+        control(process, node, SnapshotRequest::Restore(Some(entry))).memory.is_some()
     }
 
-    fn save(&mut self, process: &mut Process, node: usize, entry: usize) {
+    /// Takes a snapshot. Returns the obstacle if the tracer refuses.
+    fn save(&mut self, process: &mut Process, node: usize, entry: usize) -> Option<Obstacle> {
         if self.reuse != Reuse::Possible || self.snapshots.iter().any(|it| it.entry == entry) {
-            return;
+            return None;
         }
         // Cap the size, because older snapshots are evicted only after the new one exists.
         let (started, limit) = (now(), self.memory / 4);
-        let size = control(process, node, SnapshotRequest::Save { id: entry, limit });
+        let response = control(process, node, SnapshotRequest::Save { id: entry, limit });
         let cursor = &mut self.cursors[node];
         cursor.copy_time = started.elapsed().max(COPY_TIME_MIN);
         cursor.refused_at = cursor.unsaved;
-        let Some(bytes) = size else { return };
+        let Some(bytes) = response.memory else { return response.obstacle.map(|it| *it) };
         (cursor.unsaved, cursor.repeated, cursor.refused_at) = Default::default();
         self.snapshots.push(Snapshot { entry, bytes });
         let room = self.memory - self.memory / TREE_SHARE;
@@ -268,6 +283,7 @@ impl Cache {
         {
             control(process, node, SnapshotRequest::Discard(self.snapshots.remove(0).entry));
         }
+        None
     }
 
     pub(super) fn save_live_nodes(&mut self, process: &mut Process, progress: &dyn Fn()) {
@@ -275,20 +291,29 @@ impl Cache {
             let Cursor { entry, is_live, unsaved, copy_time, .. } = self.cursors[node];
             if is_live && unsaved > copy_time * BRANCH_FACTOR {
                 progress();
-                self.save(process, node, entry);
+                if let Some(obstacle) = self.save(process, node, entry) {
+                    self.refused_boots.push(RefusedBoot {
+                        entry,
+                        obstacle,
+                        repeated: Duration::ZERO,
+                    });
+                }
             }
         }
     }
 
     pub(super) fn end_run(&mut self, process: &mut Process) -> Reuse {
         self.has_hit = false;
+        self.refused_boots.iter_mut().for_each(|boot| boot.repeated = Duration::ZERO);
         for cursor in &mut self.cursors {
             let Cursor { repeated, copy_time, .. } = *cursor;
             *cursor = Cursor { repeated, copy_time, ..Cursor::default() };
         }
         // Replace a tracer that has grown too large: it never frees the executables it has read.
         if self.reuse == Reuse::Possible
-            && control(process, 0, SnapshotRequest::EndRun).is_none_or(|it| it > self.memory / 2)
+            && control(process, 0, SnapshotRequest::EndRun)
+                .memory
+                .is_none_or(|it| it > self.memory / 2)
         {
             self.reuse = Reuse::Exhausted;
         }

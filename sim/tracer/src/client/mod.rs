@@ -12,6 +12,7 @@ use crate::error::{During, Error};
 use crate::ipc::{self, Reply, Request, Response, Settings};
 use cache::Cache;
 pub use cache::Reuse;
+use std::time::Duration;
 
 fn encode(message: &impl serde::Serialize) -> Result<Vec<u8>, Error> {
     ipc::encode(message).during("send a request to the tracer")
@@ -102,6 +103,16 @@ impl Tracer {
     #[must_use]
     pub fn has_used_cache(&self) -> bool {
         self.cache.as_ref().is_some_and(|cache| cache.has_hit)
+    }
+
+    /// Calls `visit` with the name, the obstacle and the lost time of each node that has repeated
+    /// part of its boot in this run, because its snapshot was refused.
+    pub fn visit_repeated_boots(&self, visit: &mut dyn FnMut(&str, &str, Duration)) {
+        for boot in self.cache.iter().flat_map(|cache| &cache.refused_boots) {
+            if !boot.repeated.is_zero() {
+                visit(&boot.obstacle.node, &boot.obstacle.reason, boot.repeated);
+            }
+        }
     }
 
     /// Removes the nodes, and unpins the calling thread.

@@ -8,7 +8,7 @@ use super::watch::Watch;
 use crate::arch::ClockPage;
 use crate::ptrace::interrupts::{resident_memory, set_memory_limit};
 use crate::sandbox::Volumes;
-use crate::snapshot::{Copied, Files, Processes, refuse_if};
+use crate::snapshot::{Copied, Files, Processes, TOO_LARGE, refuse_if};
 use crate::storage::TreeCopy;
 use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeMap;
@@ -17,10 +17,11 @@ use std::collections::BTreeMap;
 const BASE_SIZE: u64 = 4 << 20;
 
 impl Node {
-    /// Estimates a copy's size in bytes. Files count twice, because the disk model has them too.
-    pub(crate) fn size(&self) -> u64 {
+    /// Estimates a copy's size in bytes, without shared memory.
+    fn size(&self) -> Copied<u64> {
         let memory: u64 = self.processes.values().map(|it| resident_memory(it.host_pid)).sum();
-        BASE_SIZE + memory + 2 * self.volumes.used().unwrap_or(0)
+        let files = self.volumes.used()? * if self.storage.has_model() { 2 } else { 1 };
+        Ok(BASE_SIZE + memory + files + self.volumes.used_by_overlays()?)
     }
 
     pub(crate) fn discard(mut self) {
@@ -30,15 +31,10 @@ impl Node {
 
     fn check_can_copy(&self) -> Copied<()> {
         refuse_if(!crate::arch::HAS_SNAPSHOTS, "this architecture has no snapshots")?;
-        // The next boot may discard the changes to an image, but until then a dump needs them.
-        let needs_root =
-            self.sandbox.is_some() || self.may_restart() || self.shared.settings.cores.is_some();
-        refuse_if(self.boot.container.is_some() && needs_root, "the node runs an image")?;
-        refuse_if(!self.volumes.mount_devices().is_empty(), "the node has mounts")?;
+        refuse_if(!self.storage.shared_devices().is_empty(), "nodes share a writable mount")?;
         refuse_if(self.disk_full, "the disk is full")?;
         refuse_if(self.watch.has_events(), "a file has unhandled events")?;
-        refuse_if(self.has_rare_setting, "a rare use of prctl or unshare")?;
-        refuse_if(self.has_signal_driven_io, "signal-driven I/O")?;
+        refuse_if(self.has_rare_setting, "a rare use of fcntl, prctl or unshare")?;
         refuse_if(!self.host_locks.is_empty(), "a file of the host is locked")?;
         refuse_if(!self.open_mappings.is_empty(), "a mapping keeps a file open")?;
         let all = || self.processes.values();
@@ -52,13 +48,14 @@ impl Node {
         refuse_if(open > limit / 4, "the tracer has too many open files")
     }
 
-    pub(crate) fn copy(&self) -> Copied<Node> {
+    /// Returns a copy, and its size in bytes, which is at most `limit`.
+    pub(crate) fn copy(&self, limit: u64) -> Copied<(Node, u64)> {
         self.check_can_copy()?;
+        let room = limit.checked_sub(self.size()?).ok_or(TOO_LARGE)?;
         set_memory_limit(u64::MAX);
-        let (mut processes, mut files) = (Processes::inspect(self)?, Files::new(self)?);
-        let volumes = self.volumes.copy_empty(&self.shared.host)?;
+        let (mut processes, mut files) = (Processes::inspect(self)?, Files::new(self, room)?);
+        let volumes = self.volumes.copy(&self.shared.host, &mut files.keys)?;
         let tree = TreeCopy::new(&self.storage, volumes.disk(), volumes.memory(), &mut files.keys)?;
-        refuse_if(volumes.used()? != self.volumes.used()?, "a removed file is in use")?;
         let mut clock_page = None;
         if let Some(original) = &self.sandbox {
             let sandbox = processes.sandbox.insert(self.start_sandbox(&volumes, true)?);
@@ -67,10 +64,15 @@ impl Node {
             original.match_mounts(sandbox, &self.shared.host, &self.boot, &mut files.keys);
             processes.copy(self, &mut files)?;
         }
+        volumes.match_free_space(&self.volumes)?;
         let mut copy = self.copy_records(volumes, &tree, &processes, &mut files)?;
+        // With `O_ASYNC`, closing the unused end of a pipe or a socket pair sends a signal.
+        for (_, tracee) in processes.threads.iter().filter(|_| self.has_signal_driven_io) {
+            refuse_if(!tracee.pending_signals()?.is_empty(), "a signal is pending")?;
+        }
         (copy.sandbox, copy.clock_page) = (processes.sandbox.take(), clock_page);
         copy.watch.discard_events();
-        Ok(copy)
+        Ok((copy, limit - files.shared_memory.room))
     }
 
     /// Copies what the tracer itself knows about the node.
@@ -97,6 +99,7 @@ impl Node {
         files.close_unused_ends()?;
         let descriptions = self.descriptions.copy(files, &watch)?;
         let keys = &files.keys;
+        let backlogs = self.unix_backlogs.iter().filter_map(|it| Some((keys.get(*it.0)?, *it.1)));
         Ok(Node {
             shared: self.shared.clone(),
             boot: self.boot.clone(),
@@ -126,6 +129,7 @@ impl Node {
             open_mappings: Vec::new(),
             held_files: self.held_files.iter().filter_map(|file| file.copy(keys)).collect(),
             inotify_cookies: self.inotify_cookies.clone(),
+            unix_backlogs: backlogs.collect(),
             response: Default::default(),
             warnings: self.warnings.clone(),
             ..*self

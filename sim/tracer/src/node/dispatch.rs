@@ -83,6 +83,11 @@ impl Node {
         if self.maps_code_with_points(call) && passes_through() {
             return self.map_code(tid, call);
         }
+        if call.number == libc::SYS_shmget && passes_through() {
+            let result = self.thread_mut(tid).tracee.execute_raw(call)?;
+            self.last_segment = self.last_segment.max(result.try_into().ok());
+            return self.finish(tid, result);
+        }
         if (is_logged || self.shared.records_files() || self.shared.settings.can_exhaust)
             && passes_through()
             && self.find_exhausting_fault(tid, call).is_none()

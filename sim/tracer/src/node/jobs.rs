@@ -236,6 +236,7 @@ impl Node {
         self.jobs.clear();
         self.fifo_writers.clear();
         self.open_mappings.clear();
+        (self.unix_backlogs, self.last_segment) = Default::default();
         self.held_files.clear();
         (self.clock_page, self.has_rare_setting) = (None, false);
         (self.shares_descriptor_tables, self.has_signal_driven_io) = (false, false);

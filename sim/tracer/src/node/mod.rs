@@ -58,7 +58,7 @@ use crate::net::{SECOND, Stack};
 use crate::ptrace::interrupts;
 use crate::random::Random;
 use crate::sandbox::{Host, Sandbox, Volumes};
-use crate::storage::{FileTable, Numbering, Storage};
+use crate::storage::{FileKey, FileTable, Numbering, Storage};
 use crate::syscall::ReportFiles;
 use crate::syscall::log::SyscallLog;
 use crate::syscall::seccomp;
@@ -137,6 +137,10 @@ pub(crate) struct Node {
     pub(crate) has_signal_driven_io: bool,
     /// Whether a program has changed a setting of the kernel that a snapshot would lose.
     pub(crate) has_rare_setting: bool,
+    /// The argument of the latest `listen` on each Unix socket.
+    pub(crate) unix_backlogs: BTreeMap<FileKey, u32>,
+    /// The highest id that `shmget` has returned since the boot. It determines the next id.
+    pub(crate) last_segment: Option<u64>,
     /// Whether this node must poll, because other nodes can wake it through a shared mount.
     pub(crate) polls_shared_mounts: bool,
     /// Whether a descriptor has been closed since the last [`Node::poll_kernel`]. If so,
@@ -213,6 +217,8 @@ impl Node {
             shares_descriptor_tables: false,
             has_signal_driven_io: false,
             has_rare_setting: false,
+            unix_backlogs: BTreeMap::new(),
+            last_segment: None,
             polls_shared_mounts: false,
             must_poll_kernel: false,
             work: 0,
@@ -410,7 +416,7 @@ impl Node {
 
     fn start_sandbox(&self, volumes: &Volumes, is_copy: bool) -> Result<Sandbox, Error> {
         let Shared { host, settings, log, .. } = &*self.shared;
-        let traps = |number| self.intercepts_pass_through(number);
+        let traps = |number| number == libc::SYS_shmget || self.intercepts_pass_through(number);
         let has_points = code_points::has_points(&self.boot);
         let traps_all = log.is_some() || self.shared.records_files();
         let filter = seccomp::filter(traps_all, settings.can_exhaust, has_points, &traps);

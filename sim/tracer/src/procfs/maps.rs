@@ -48,7 +48,7 @@ fn rewrite_header(line: &str, inode_of: &mut dyn FnMut(u64, u64) -> u64) -> Opti
     let (major, minor) = (u32::from_str_radix(major, 16), u32::from_str_radix(minor, 16));
     let inode = inode_of(rustix::fs::makedev(major.ok()?, minor.ok()?), inode.parse().ok()?);
     let header = format!("{range} {permissions} {offset} 08:01 {inode}");
-    Some(format!("{header:HEADER_WIDTH$} {}", path.trim_start()))
+    Some(format!("{header:HEADER_WIDTH$} {}", crate::snapshot::original_path(path.trim_start())))
 }
 
 #[cfg(test)]

@@ -9,7 +9,9 @@ use super::user::Owner;
 use crate::error::{During, Error};
 use crate::image::{cache, resolve_below, root_of};
 use crate::ipc::Mount;
-use rustix::fs::XattrFlags;
+use crate::snapshot::{Copied, Keys};
+use crate::storage::{TreeCopy, match_overlay_files};
+use rustix::fs::{FallocateFlags, XattrFlags};
 use rustix::mount::{UnmountFlags, unmount};
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
@@ -68,6 +70,38 @@ impl Layers {
         let layers = Rc::new(layers);
         shared.extend(mount.shared_name.clone().map(|name| (name, layers.clone())));
         Ok(layers)
+    }
+
+    /// Returns an overlay with the same lower layer, and with a copy of the changes.
+    pub(super) fn copy(&self, host: &Host, keys: &mut Keys) -> Copied<Layers> {
+        let (directory, usage) =
+            (host.create_node_directory()?, rustix::fs::statvfs(&self.directory)?);
+        // `copy` exists before the mounts, so that a refusal unmounts them.
+        let mut copy = Layers::open(directory.clone(), directory.clone())?;
+        create_layers(&directory, &self.directory.join("lower"), usage.f_blocks * usage.f_frsize)?;
+        let upper = self.directory.join("upper");
+        TreeCopy::copy_upper_layer(&upper, &directory.join("upper"), keys)?;
+        copy.tree = Tree::open(mount_overlay(&directory)?)?;
+        (copy.device, copy.top) = (copy.tree.path().metadata()?.dev(), self.top.clone());
+        keys.overlays.push((self.device, copy.device));
+        match_overlay_files(&upper, self.tree.path(), copy.tree.path(), keys)?;
+        Ok(copy)
+    }
+
+    /// Returns the number of bytes that the changes use.
+    pub(super) fn used(&self) -> io::Result<u64> {
+        let usage = rustix::fs::statvfs(&self.directory)?;
+        Ok((usage.f_blocks - usage.f_bfree) * usage.f_frsize)
+    }
+
+    /// Gives this copy the free space of `original`, whose pinned files use space after removal.
+    pub(super) fn match_free_space(&self, original: &Layers) -> Copied<()> {
+        let missing = original.used()?.checked_sub(self.used()?).ok_or("an overlay has grown")?;
+        if missing > 0 {
+            let ballast = fs::File::create(self.directory.join("ballast"))?;
+            rustix::fs::fallocate(ballast, FallocateFlags::empty(), 0, missing)?;
+        }
+        Ok(())
     }
 
     /// Returns the path at which the tracer can access the files that nodes see.

@@ -4,6 +4,7 @@ use super::mounts;
 use super::tree::sorted_entries;
 use rustix::fs::{Mode, OFlags};
 use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen};
+use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
@@ -14,21 +15,62 @@ pub(super) const FORK: i32 = 0;
 pub(super) const DESCRIBE: i32 = -1;
 const LAST_ID: &str = "sys/kernel/ns_last_pid";
 
+#[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NamespaceState {
+    /// The last assigned pid.
+    pub(crate) last_id: i32,
+    /// Sorted by id.
+    pub(crate) segments: Vec<Segment>,
+    /// A listing of the processes and of the other IPC objects.
+    others: String,
+}
+
+/// A System V shared memory segment. Its pids are those of the node.
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Segment {
+    pub(crate) key: i32,
+    pub(crate) id: u64,
+    pub(crate) mode: u64,
+    pub(crate) size: u64,
+    pub(crate) creator: i32,
+    pub(crate) last_user: i32,
+    pub(crate) attachments: u64,
+    /// The uid and gid of the owner, and then those of the creator.
+    pub(crate) ids: [u32; 4],
+}
+
+impl Segment {
+    /// Parses a line of `/proc/sysvipc/shm`.
+    fn parse(line: &str) -> Option<Segment> {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let number = |index: usize| words.get(index)?.parse::<i64>().ok();
+        Some(Segment {
+            key: number(0)? as i32,
+            id: number(1)? as u64,
+            mode: u64::from_str_radix(words.get(2)?, 8).ok()?,
+            size: number(3)? as u64,
+            creator: number(4)? as i32,
+            last_user: number(5)? as i32,
+            attachments: number(6)? as u64,
+            ids: [number(7)?, number(8)?, number(9)?, number(10)?].map(|id| id as u32),
+        })
+    }
+}
+
 /// Opens `ns_last_pid` through a cloned mount, so it stays writable after `proc` becomes read-only.
 pub(super) fn open_last_id(proc: &Path) -> Option<File> {
     let (mount, flags) = (mounts::clone_tree(proc).ok()?, OFlags::WRONLY | OFlags::CLOEXEC);
     rustix::fs::openat(mount, LAST_ID, flags, Mode::empty()).ok().map(File::from)
 }
 
-/// Handles a request in init. Returns the last pid and, for [`DESCRIBE`], a listing of the
-/// processes and IPC objects.
-pub(super) fn answer(request: i32, last_id: Option<&File>) -> Option<(i32, String)> {
+/// Handles a request in init. The state is empty unless the request is [`DESCRIBE`].
+pub(super) fn answer(request: i32, last_id: Option<&File>) -> Option<NamespaceState> {
     if request != DESCRIBE {
         last_id?.write_all_at(request.to_string().as_bytes(), 0).ok()?;
-        return Some((request, String::new()));
+        return Some(NamespaceState::default());
     }
     let read = |name: &str| fs::read_to_string(format!("/proc/{name}")).unwrap_or_default();
-    let mut text = ["sysvipc/shm", "sysvipc/sem", "sysvipc/msg"].map(read).concat();
+    let mut text = ["sysvipc/sem", "sysvipc/msg"].map(read).concat();
     let queues = fsopen("mqueue", FsOpenFlags::FSOPEN_CLOEXEC).and_then(|context| {
         fsconfig_create(&context)?;
         fsmount(context, FsMountFlags::FSMOUNT_CLOEXEC, MountAttrFlags::empty())
@@ -39,5 +81,8 @@ pub(super) fn answer(request: i32, last_id: Option<&File>) -> Option<(i32, Strin
             text += &(name.to_string_lossy() + "/");
         }
     }
-    Some((read(LAST_ID).trim().parse().ok()?, text))
+    let mut segments: Vec<_> =
+        read("sysvipc/shm").lines().skip(1).map(Segment::parse).collect::<Option<_>>()?;
+    segments.sort_by_key(|segment| segment.id);
+    Some(NamespaceState { last_id: read(LAST_ID).trim().parse().ok()?, segments, others: text })
 }

@@ -4,6 +4,7 @@
 use super::command::{self, Launcher};
 use super::host::{self, Host};
 use super::init::{Init, identity};
+use super::namespaces::NamespaceState;
 use super::user::User;
 use super::volumes::Volumes;
 use super::{mounts, namespaces, sys};
@@ -11,7 +12,7 @@ use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::{self, Boot, Command};
 use crate::snapshot::Keys;
-use crate::storage::OpenFile;
+use crate::storage::{FileKey, OpenFile};
 use rustix::fs::{Mode, OFlags};
 use rustix::pipe::PipeFlags;
 use rustix::process::{self, Pid, PidfdFlags, Signal};
@@ -168,14 +169,13 @@ impl Sandbox {
     }
 
     /// See [`namespaces::answer`].
-    fn ask_init(&self, request: i32) -> io::Result<(i32, String)> {
+    fn ask_init(&self, request: i32) -> io::Result<NamespaceState> {
         self.run_init(request, &|_| rustix::io::ioctl_fionread(&self.control) != Ok(0))?;
-        let answer: Option<(i32, String)> = ipc::receive(&mut &self.control)?;
+        let answer: Option<NamespaceState> = ipc::receive(&mut &self.control)?;
         answer.ok_or(io::ErrorKind::Unsupported.into())
     }
 
-    /// Returns the last assigned pid, and a listing of the node's processes and IPC objects.
-    pub(crate) fn describe_namespaces(&self) -> io::Result<(i32, String)> {
+    pub(crate) fn describe_namespaces(&self) -> io::Result<NamespaceState> {
         self.ask_init(namespaces::DESCRIBE)
     }
 
@@ -192,6 +192,10 @@ impl Sandbox {
         keys.mounts.extend(mounts.map(|(old, new)| (old.device, new.device)));
         let files = identity(host, boot).into_iter().map(|(path, _)| path);
         let files = files.chain([&super::CLOCK_PATH[1..]]).filter_map(pair);
+        let stream = |it: &Sandbox, fd| {
+            rustix::fs::stat(format!("/proc/{}/fd/{fd}", it.init)).ok().map(|it| FileKey::of(&it))
+        };
+        let files = files.chain((0..3).filter_map(|fd| stream(self, fd).zip(stream(copy, fd))));
         files.for_each(|(old, new)| keys.insert(old, new));
     }
 

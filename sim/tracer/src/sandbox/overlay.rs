@@ -80,6 +80,23 @@ impl Overlay {
         Ok(overlay)
     }
 
+    /// Returns the same layout on copies of the root and of the mounts.
+    pub(super) fn for_copy(&self, root: Layers, mounted: &[Rc<Layers>]) -> Overlay {
+        let attach =
+            |(old, layers): (&Attached, _)| Attached { target: old.target.clone(), layers };
+        Overlay {
+            root,
+            attached: self.attached.iter().zip(mounted.iter().cloned()).map(attach).collect(),
+            volumes: self.volumes.clone(),
+            tmpfs: self.tmpfs.clone(),
+            reset: self.reset.clone(),
+            read_only: self.read_only.clone(),
+            mount_points: self.mount_points.clone(),
+            sdk_directory: self.sdk_directory.clone(),
+            working_dir: self.working_dir.clone(),
+        }
+    }
+
     /// Resolves a path as the node would.
     pub(super) fn resolve(&self, path: impl AsRef<Path>) -> io::Result<PathBuf> {
         let resolved = resolve_below(self.root.tree.path(), path.as_ref())?;

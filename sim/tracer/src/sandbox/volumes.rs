@@ -11,6 +11,7 @@ use crate::error::{During, Error};
 use crate::image::resolve_below;
 use crate::ipc::{Boot, Container};
 use crate::portability::{Extent, UsedFile};
+use crate::snapshot::{Copied, Keys, refuse_if};
 use rustix::fs::{Mode, OFlags};
 use rustix::mount::{UnmountFlags, unmount};
 use std::cell::Cell;
@@ -150,8 +151,8 @@ impl Volumes {
         Ok(volumes)
     }
 
-    /// Returns volumes with the same settings, and without any files.
-    pub(crate) fn copy_empty(&self, host: &Host) -> Result<Volumes, Error> {
+    /// Copies the settings and the overlays. The new disk and memory volume are empty.
+    pub(crate) fn copy(&self, host: &Host, keys: &mut Keys) -> Copied<Volumes> {
         let mut copy = Volumes::mount(host, self.disk.limit)?;
         (copy.files, copy.imports) = (self.files.clone(), self.imports.clone());
         copy.data_directories = self.data_directories();
@@ -160,7 +161,31 @@ impl Volumes {
             new.imported = old.imported;
             new.restore_size()?;
         }
+        for layers in &self.mounted {
+            copy.mounted.push(Rc::new(layers.copy(host, keys)?));
+        }
+        if let Some(overlay) = &self.overlay {
+            copy.overlay = Some(overlay.for_copy(overlay.root.copy(host, keys)?, &copy.mounted));
+        }
+        copy.working_dir = self.working_dir.as_ref().map(|it| it.copy(host, keys)).transpose()?;
+        copy.container_files.clone_from(&self.container_files);
         Ok(copy)
+    }
+
+    fn all_layers(&self) -> impl Iterator<Item = &Layers> {
+        let root = self.overlay.iter().map(|overlay| &overlay.root);
+        root.chain(self.mounted.iter().map(Rc::as_ref)).chain(&self.working_dir)
+    }
+
+    /// Ensures that each file system of this complete copy has as much free space as in `original`.
+    pub(crate) fn match_free_space(&self, original: &Volumes) -> Copied<()> {
+        refuse_if(self.used()? != original.used()?, "a removed file is in use")?;
+        let mut pairs = self.all_layers().zip(original.all_layers());
+        pairs.try_for_each(|(new, old)| new.match_free_space(old))
+    }
+
+    pub(crate) fn used_by_overlays(&self) -> io::Result<u64> {
+        self.all_layers().map(Layers::used).sum()
     }
 
     /// Returns the total number of bytes used on the disk and the memory volume.

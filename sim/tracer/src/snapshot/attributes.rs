@@ -1,9 +1,9 @@
 //! Copies the attributes that the kernel keeps for processes and threads.
 
-use super::{Copied, Refusal, field, read_link, read_proc, refuse_if};
+use super::{Copied, Refusal, credentials, field, read_proc, refuse_if};
 use crate::ptrace::Remote;
-use libc::{SYS_chdir, SYS_membarrier, SYS_prctl, SYS_prlimit64, SYS_rt_sigaction, SYS_umask};
 use libc::{SYS_get_robust_list, SYS_set_robust_list, SYS_set_tid_address, SYS_sigaltstack};
+use libc::{SYS_membarrier, SYS_prctl, SYS_prlimit64, SYS_rt_sigaction, SYS_umask};
 
 /// The lines of `/proc/PID/status` that must be equal in a thread and its copy.
 const STATUS_FIELDS: [&str; 14] = [
@@ -26,8 +26,7 @@ const STATUS_FIELDS: [&str; 14] = [
 const NICE: usize = 19;
 const STAT_FIELDS: [usize; 3] = [NICE, 38, 41];
 /// The `prctl` options for per-process settings, as pairs of getter and setter.
-const SETTINGS: [(i32, i32); 4] = [
-    (libc::PR_GET_DUMPABLE, libc::PR_SET_DUMPABLE),
+const SETTINGS: [(i32, i32); 3] = [
     (libc::PR_GET_KEEPCAPS, libc::PR_SET_KEEPCAPS),
     (libc::PR_GET_THP_DISABLE, libc::PR_SET_THP_DISABLE),
     (libc::PR_GET_TIMERSLACK, libc::PR_SET_TIMERSLACK),
@@ -41,6 +40,7 @@ pub(crate) fn knows_prctl(option: i32) -> bool {
     use libc::*;
     SETTINGS.iter().any(|(get, set)| option == *get || option == *set)
         || matches!(option, PR_SET_PDEATHSIG | PR_GET_PDEATHSIG | PR_SET_NAME | PR_GET_NAME)
+        || matches!(option, PR_GET_DUMPABLE | PR_SET_DUMPABLE)
         || matches!(option, PR_GET_SECCOMP..=PR_GET_SECUREBITS | PR_CAP_AMBIENT | PR_SET_VMA)
         || matches!(option, PR_SET_CHILD_SUBREAPER..=PR_GET_TID_ADDRESS)
 }
@@ -76,8 +76,6 @@ pub(super) fn copy_process(status: &str, from: &Remote, to: &Remote) -> Copied<(
             to.call(SYS_rt_sigaction, &[signal, to.put_words(&action)?, 0, 8])?;
         }
     }
-    let directory = read_link(&format!("/proc/{}/cwd", from.host_tid()))?;
-    to.call(SYS_chdir, &[to.put_text(&directory)?])?;
     to.call(SYS_umask, &[u64::from_str_radix(field(status, "Umask")?, 8)?])?;
     copy_integer(from, to, libc::PR_GET_CHILD_SUBREAPER, libc::PR_SET_CHILD_SUBREAPER)?;
     for (get, set) in SETTINGS {
@@ -103,7 +101,13 @@ pub(super) fn copy_process(status: &str, from: &Remote, to: &Remote) -> Copied<(
 }
 
 pub(super) fn copy_thread(from: &Remote, to: &Remote) -> Copied<()> {
-    let buffer = from.buffer();
+    // A change of credentials resets the dumpable flag and the parent-death signal.
+    credentials::copy(from, to)?;
+    let get_dumpable = |thread: &Remote| thread.call(SYS_prctl, &[libc::PR_GET_DUMPABLE as u64]);
+    let (dumpable, buffer) = (get_dumpable(from)?, from.buffer());
+    if get_dumpable(to)? != dumpable {
+        to.call(SYS_prctl, &[libc::PR_SET_DUMPABLE as u64, dumpable])?;
+    }
     from.call(SYS_prctl, &[libc::PR_GET_NAME as u64, buffer])?;
     to.call(SYS_prctl, &[libc::PR_SET_NAME as u64, to.put_words(&from.words()?)?])?;
     from.call(SYS_get_robust_list, &[0, buffer, buffer + 8])?;

@@ -1,39 +1,59 @@
 //! Copies the descriptor table of a process, with its file locks.
 
-use super::files::Creator;
+use super::sockets::{Creator, take_descriptor};
 use super::{Copied, Files, field, read_proc, refuse_if};
 use crate::node::Process;
 use crate::ptrace::Remote;
 use crate::sandbox::send_descriptors;
 use libc::{SYS_close, SYS_dup3, SYS_fcntl};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 
 /// The size of `struct msghdr` followed by a `struct iovec`.
 const HEADER_SIZE: u64 = 72;
 const CONTROL_SIZE: u64 = 24;
+const F_GETSIG: u64 = 11;
+const F_SETOWN_EX: u64 = 15;
+const F_GETOWN_EX: u64 = 16;
 
-pub(super) fn copy(process: &Process, to: &Remote, files: &mut Files) -> Copied<()> {
-    let (fds, creator) = (process.descriptors(), Creator::new(to)?);
-    to.call(libc::SYS_close_range, &[0, u32::MAX.into()])?;
-    // The descriptors are passed over a socket. Give it a higher number than any of them.
-    let channel = fds.last().map_or(0, |fd| fd.0 as u64) + 2;
-    to.call(
-        libc::SYS_socketpair,
-        &[libc::AF_UNIX as u64, libc::SOCK_DGRAM as u64, 0, to.buffer()],
-    )?;
-    to.call(SYS_dup3, &[0, channel])?;
-    to.call(SYS_close, &[0])?;
-    let (sender, mut locks, mut lowest_free) = (creator.take(1)?, Vec::new(), 0);
+/// A socket pair over which the tracer passes descriptors to a process.
+pub(super) struct Channel<'r> {
+    to: &'r Remote,
+    receiver: u64,
+    sender: OwnedFd,
+}
+
+impl Channel<'_> {
+    /// Replaces all descriptors of the process by `receiver`, which must be at least 2.
+    pub(super) fn open(to: &Remote, receiver: u64) -> Copied<Channel<'_>> {
+        to.call(libc::SYS_close_range, &[0, u32::MAX.into()])?;
+        let arguments = [libc::AF_UNIX as u64, libc::SOCK_DGRAM as u64, 0, to.buffer()];
+        to.call(libc::SYS_socketpair, &arguments)?;
+        to.call(SYS_dup3, &[0, receiver])?;
+        to.call(SYS_close, &[0])?;
+        Ok(Channel { to, receiver, sender: take_descriptor(to, 1)? })
+    }
+
+    /// Makes `fd` the process's lowest free descriptor. `flags` are those of `recvmsg`.
+    pub(super) fn pass(&self, fd: &OwnedFd, flags: i32) -> Copied<()> {
+        send_descriptors(self.sender.as_fd(), &[fd.as_fd()])?;
+        let control = self.to.buffer() + HEADER_SIZE;
+        let header = [0, 0, control - 16, 1, control, CONTROL_SIZE, 0, control + CONTROL_SIZE, 1];
+        let arguments = [self.receiver, self.to.put_words(&header)?, flags as u64];
+        self.to.call(libc::SYS_recvmsg, &arguments)?;
+        Ok(())
+    }
+}
+
+pub(super) fn copy(process: &Process, creator: &Creator<'_>, files: &mut Files) -> Copied<()> {
+    let (fds, to) = (process.descriptors(), creator.remote);
+    let channel = Channel::open(to, fds.last().map_or(0, |fd| fd.0 as u64) + 2)?;
+    let (mut locks, mut lowest_free) = (Vec::new(), 0);
     for fd in fds {
         let info = read_proc(process.host_pid, &format!("fdinfo/{}", fd.0))?;
         let close_on_exec =
             u64::from_str_radix(field(&info, "flags")?, 8)? & libc::O_CLOEXEC as u64;
-        let copy = files.copy_with(&process.copy(fd)?, Some(&creator))?;
-        send_descriptors(sender.as_fd(), &[copy.as_fd()])?;
-        let (vector, control) = (to.buffer() + HEADER_SIZE - 16, to.buffer() + HEADER_SIZE);
-        let header = [0, 0, vector, 1, control, CONTROL_SIZE, 0, control + CONTROL_SIZE, 1];
-        let flags = if close_on_exec == 0 { 0 } else { libc::MSG_CMSG_CLOEXEC as u64 };
-        to.call(libc::SYS_recvmsg, &[channel, to.put_words(&header)?, flags])?;
+        let copy = files.copy_with(&process.copy(fd)?, Some(creator))?;
+        channel.pass(&copy, if close_on_exec == 0 { 0 } else { libc::MSG_CMSG_CLOEXEC })?;
         let fd = fd.0 as u64;
         if fd == lowest_free {
             lowest_free += 1;
@@ -45,8 +65,22 @@ pub(super) fn copy(process: &Process, to: &Remote, files: &mut Files) -> Copied<
             info.lines().filter(|it| it.starts_with("lock:")).map(|it| (fd, it.to_owned())),
         );
     }
-    to.call(SYS_close, &[channel])?;
+    to.call(SYS_close, &[channel.receiver])?;
     locks.iter().try_for_each(|(fd, line)| take_lock(to, *fd, line))
+}
+
+/// Copies the recipient of each descriptor's `SIGIO`.
+pub(super) fn copy_owners(process: &Process, from: &Remote, to: &Remote) -> Copied<()> {
+    for fd in process.descriptors().into_iter().map(|fd| fd.0 as u64) {
+        // With `F_SETSIG`, a signal has the number of the descriptor that enabled `O_ASYNC`.
+        refuse_if(from.call(SYS_fcntl, &[fd, F_GETSIG])? != 0, "a program uses F_SETSIG")?;
+        from.call(SYS_fcntl, &[fd, F_GETOWN_EX, from.buffer()])?;
+        let [owner, ..] = from.words()?;
+        if owner != 0 {
+            to.call(SYS_fcntl, &[fd, F_SETOWN_EX, to.put_words(&[owner])?])?;
+        }
+    }
+    Ok(())
 }
 
 /// Takes the lock that a line of `fdinfo` describes.

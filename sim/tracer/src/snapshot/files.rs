@@ -1,16 +1,17 @@
 //! Copies open file descriptions. Descriptors that share a description also share its copy.
 
-use super::{Copied, Keys, Refusal, field, read_link, refuse_if};
+use super::shared_memory::{SharedMemory, memfd_name};
+use super::sockets::{Creator, copy_permissions};
+use super::{Copied, DELETED, Keys, Refusal, field, refuse_if};
 use crate::node::{Node, READABLE, poll_now, take_events};
-use crate::ptrace::{Remote, from_libc};
-use crate::storage::{FileKey, OpenFile};
+use crate::ptrace::from_libc;
+use crate::storage::{FileKey, OpenFile, copy_unnamed_file};
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use rustix::event::{EventfdFlags, eventfd};
-use rustix::fs::{self, FileType, Mode, OFlags, ResolveFlags, SeekFrom};
+use rustix::fs::{self, AtFlags, FileType, Mode, OFlags, ResolveFlags, SeekFrom};
 use rustix::io::{fcntl_dupfd_cloexec, ioctl_fionread};
 use rustix::net::{self, sockopt};
 use rustix::pipe::{self, PipeFlags};
-use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 use std::os::fd::{AsRawFd, OwnedFd};
 
 const KCMP_FILE: u64 = 0;
@@ -18,48 +19,9 @@ const KCMP_EPOLL_TFD: u64 = 7;
 const MEMORY_DEVICES: u32 = 1;
 const ALL_EVENTS: u32 = (libc::POLLIN | libc::POLLOUT | libc::POLLPRI | libc::POLLRDHUP) as u32;
 
-/// A process in the copied node. It is used to create sockets in that node's network namespace.
-pub(super) struct Creator<'r> {
-    remote: &'r Remote,
-    pidfd: OwnedFd,
-}
-
-impl Creator<'_> {
-    pub(super) fn new(remote: &Remote) -> Copied<Creator<'_>> {
-        let pid = Pid::from_raw(remote.host_tid()).expect("process ids are positive");
-        Ok(Creator { remote, pidfd: pidfd_open(pid, PidfdFlags::empty())? })
-    }
-
-    /// Moves a descriptor from the process to the tracer.
-    pub(super) fn take(&self, fd: u32) -> Copied<OwnedFd> {
-        let taken = pidfd_getfd(&self.pidfd, fd as i32, PidfdGetfdFlags::empty())?;
-        self.remote.call(libc::SYS_close, &[fd.into()])?;
-        Ok(taken)
-    }
-
-    /// Copies an unconnected Unix socket that is unnamed or abstract, such as a journald client's.
-    fn unconnected_socket(&self, original: &OwnedFd) -> Copied<OwnedFd> {
-        let name = net::SocketAddrUnix::try_from(net::getsockname(original)?)?;
-        let is_server = name.path().is_some() || sockopt::socket_acceptconn(original)?;
-        refuse_if(is_server, "a server has a Unix socket")?;
-        let arguments = [libc::AF_UNIX as u64, sockopt::socket_type(original)?.as_raw().into()];
-        let copy = self.take(self.remote.call(libc::SYS_socket, &arguments)? as u32)?;
-        if name.abstract_name().is_some() {
-            net::bind(&copy, &name)?;
-        }
-        Ok(copy)
-    }
-
-    fn socket_pair(&self, kind: u32) -> Copied<[OwnedFd; 2]> {
-        let arguments = [libc::AF_UNIX as u64, kind.into(), 0, self.remote.buffer()];
-        self.remote.call(libc::SYS_socketpair, &arguments)?;
-        let [fds, ..] = self.remote.words()?;
-        Ok([self.take(fds as u32)?, self.take((fds >> 32) as u32)?])
-    }
-}
-
 pub(crate) struct Files {
     pub(crate) keys: Keys,
+    pub(crate) shared_memory: SharedMemory,
     /// The root directory of the copied node, or `None` if that node has not booted.
     pub(crate) root: Option<OwnedFd>,
     /// Each original description with its copy.
@@ -86,14 +48,25 @@ fn read_info(fd: &OwnedFd) -> Copied<String> {
     Ok(std::fs::read_to_string(format!("/proc/self/fdinfo/{}", fd.as_raw_fd()))?)
 }
 
+fn path_of(file: &OpenFile) -> Copied<String> {
+    Ok(String::from_utf8(file.path()?).map_err(|_| "a path is not UTF-8")?)
+}
+
 impl Files {
-    pub(crate) fn new(node: &Node) -> Copied<Files> {
+    /// `room` limits the bytes of shared memory that are copied.
+    pub(crate) fn new(node: &Node, room: u64) -> Copied<Files> {
         let identities = node.descriptions.all.values().map(|it| it.identity);
         let handles: Vec<_> = identities.map(|(device, inode)| FileKey { device, inode }).collect();
-        let mut paired = Vec::new();
+        let (mut paired, mut keys) = (Vec::new(), Keys::default());
+        let mut shared_memory = SharedMemory::new(room);
         for process in node.processes.values() {
             for fd in process.descriptors() {
                 let file = OpenFile::new(process.copy(fd)?)?;
+                if file.stat.st_nlink == 0
+                    && let Some(name) = memfd_name(&path_of(&file)?)
+                {
+                    shared_memory.copy_open(&file, name, &mut keys)?;
+                }
                 if file.file_type() == FileType::Socket
                     && !handles.contains(&file.key())
                     && poll_now(&file.fd, 0) == 0
@@ -106,8 +79,8 @@ impl Files {
         }
         let is_pair = |keys: &[FileKey]| matches!(keys, [a, b] if a.inode + 1 == b.inode);
         refuse_if(!paired.chunks(2).all(is_pair), "a Unix socket is not one of a pair")?;
-        let (keys, copies, pipes, peers) = Default::default();
-        Ok(Files { keys, root: None, copies, pipes, handles, paired, peers })
+        let (copies, pipes, peers) = Default::default();
+        Ok(Files { keys, shared_memory, root: None, copies, pipes, handles, paired, peers })
     }
 
     /// Returns a new descriptor for the copy of `original`. Each description is copied only once.
@@ -126,9 +99,19 @@ impl Files {
                 return Ok(copy.try_clone()?);
             }
         }
-        let (path, flags) = (read_link(&original.proc_path())?, fs::fcntl_getfl(fd)?);
+        let (path, flags) = (path_of(&original)?, fs::fcntl_getfl(fd)?);
         let copy = if path.starts_with('/') {
-            self.open(&original, &path, flags)?
+            let copy = match path.strip_suffix(DELETED) {
+                _ if memfd_name(&path).is_some() => {
+                    self.shared_memory.open(original.key(), flags)?
+                }
+                Some(path) => self.copy_removed(&original, path, flags)?,
+                None => self.open(&original, &path, flags)?,
+            };
+            if let Ok(offset @ 1..) = fs::tell(fd) {
+                fs::seek(&copy, SeekFrom::Start(offset))?;
+            }
+            copy
         } else {
             let copy = match (original.file_type(), creator) {
                 (FileType::Fifo, _) => self.copy_pipe(&original, flags)?,
@@ -156,10 +139,40 @@ impl Files {
         let copy = fs::openat2(root, path, flags | OFlags::CLOEXEC, Mode::empty(), resolve)?;
         let is_same_file = self.keys.get(original.key()) == Some(FileKey::of(&fs::fstat(&copy)?));
         refuse_if(!is_same_file, "an open file has been replaced")?;
-        if let Ok(offset @ 1..) = fs::tell(&original.fd) {
-            fs::seek(&copy, SeekFrom::Start(offset))?;
-        }
         Ok(copy)
+    }
+
+    /// Opens the directory of `path` in the copy. Also returns the last component of `path`.
+    pub(super) fn open_parent<'p>(&self, path: &'p str) -> Copied<(OwnedFd, &'p str)> {
+        let root = self.root.as_ref().ok_or("the node is down")?;
+        let (parent, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
+        let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_SYMLINKS;
+        let parent = fs::openat2(root, parent, OFlags::CLOEXEC, Mode::empty(), resolve);
+        Ok((parent.map_err(|_| "the directory of an open file has been removed")?, name))
+    }
+
+    /// Copies an open file that has lost its last name, `path`, or that comes from `O_TMPFILE`.
+    fn copy_removed(&mut self, original: &OpenFile, path: &str, flags: OFlags) -> Copied<OwnedFd> {
+        let refusal = || Refusal(format!("{path} is open, and has been removed"));
+        // A file that already has a key is in the image, or has another name or description.
+        if original.file_type() != FileType::RegularFile || self.keys.get(original.key()).is_some()
+        {
+            return Err(refusal());
+        }
+        let (directory, name) = self.open_parent(path)?;
+        let create = |name, flags| {
+            fs::openat(&directory, name, flags | OFlags::CLOEXEC, Mode::RWXU).map_err(|_| refusal())
+        };
+        let copy = OpenFile::new(if flags.contains(OFlags::TMPFILE) {
+            create(".", flags)?
+        } else {
+            let copy = create(name, flags | OFlags::CREATE | OFlags::EXCL)?;
+            fs::unlinkat(&directory, name, AtFlags::empty())?;
+            copy
+        })?;
+        copy_unnamed_file(original, &copy.reopen(OFlags::WRONLY)?.into())?;
+        self.keys.insert(original.key(), copy.key());
+        Ok(copy.fd)
     }
 
     fn copy_pipe(&mut self, original: &OpenFile, flags: OFlags) -> Copied<OwnedFd> {
@@ -188,9 +201,9 @@ impl Files {
         let copy = if let Some(copy) = partner.and_then(|partner| self.take_peer(partner)) {
             copy
         } else if net::getpeername(fd).is_err() {
-            creator.unconnected_socket(fd)?
+            creator.unconnected_socket(original, self)?
         } else {
-            let [mut copy, mut peer] = creator.socket_pair(sockopt::socket_type(fd)?.as_raw())?;
+            let [mut copy, mut peer] = creator.socket_pair(fd, self.handles.contains(&key))?;
             if partner.is_some_and(|partner| partner < key) {
                 std::mem::swap(&mut copy, &mut peer);
             }
@@ -200,7 +213,9 @@ impl Files {
         if !self.handles.contains(&key) {
             refuse_if(describe_socket(fd)? != describe_socket(&copy)?, "a Unix socket is in use")?;
         }
-        Ok(copy)
+        let copy = OpenFile::new(copy)?;
+        copy_permissions(original, &copy)?;
+        Ok(copy.fd)
     }
 
     /// Takes the peer end of the socket pair that was created to copy the socket `original`.
@@ -264,7 +279,7 @@ fn copy_eventfd(original: &OwnedFd) -> Copied<OwnedFd> {
 fn describe_socket(fd: &OwnedFd) -> Copied<[u64; 8]> {
     let has_timeout = |kind| sockopt::socket_timeout(fd, kind).map(|it| it.is_some().into());
     Ok([
-        ioctl_fionread(fd)?,
+        if sockopt::socket_acceptconn(fd)? { 0 } else { ioctl_fionread(fd)? },
         net::getsockname(fd)?.addr_len().into(),
         net::getpeername(fd).ok().flatten().map_or(0, |name| name.addr_len().into()),
         sockopt::socket_send_buffer_size(fd)? as u64,

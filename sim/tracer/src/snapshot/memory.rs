@@ -1,17 +1,21 @@
 //! Copies the address space of a process.
 
-use super::{Copied, Refusal, field, read_proc, refuse_if};
+use super::descriptors::Channel;
+use super::shared_memory::{is_segment, memfd_name};
+use super::{Copied, DELETED, Files, Refusal, field, read_proc, refuse_if};
 use crate::ptrace::{Address, Remote};
-use crate::sandbox::CLOCK_PATH;
+use crate::sandbox::{CLOCK_PATH, Segment};
 use crate::stack::{Mapping, read_mappings};
+use crate::storage::FileKey;
 use libc::{
     SYS_brk, SYS_close, SYS_madvise, SYS_mmap, SYS_mprotect, SYS_munmap, SYS_openat, SYS_prctl,
 };
+use rustix::fs::{OFlags, makedev};
 use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-const PAGE: u64 = 4096;
+pub(super) const PAGE: u64 = 4096;
 /// How many pages are looked up in `pagemap` at once, and how many are copied at once.
 const LOOKUP_PAGES: u64 = 8192;
 const COPY_PAGES: usize = 32;
@@ -22,13 +26,15 @@ const ADVICE: [(&str, i32); 3] =
 const REFUSED_FLAGS: [&str; 5] = ["lo", "sl", "dp", "ht", "gu"];
 
 pub(super) struct Area {
-    mapping: Mapping,
+    pub(super) mapping: Mapping,
+    pub(super) key: FileKey,
+    pub(super) has_swapped_pages: bool,
     flags: String,
     has_private_pages: bool,
 }
 
 impl Area {
-    fn has(&self, flag: &str) -> bool {
+    pub(super) fn has(&self, flag: &str) -> bool {
         self.flags.split(' ').any(|it| it == flag)
     }
 }
@@ -38,6 +44,14 @@ fn is_fixed(mapping: &Mapping) -> bool {
     mapping.path.starts_with("[v") || mapping.path == CLOCK_PATH
 }
 
+/// Returns the file of the mapping whose entry in `smaps` is `lines`.
+fn parse_key(lines: &str) -> Option<FileKey> {
+    let mut words = lines.split_whitespace();
+    let (major, minor) = words.nth(3)?.split_once(':')?;
+    let [major, minor] = [major, minor].map(|hex| u32::from_str_radix(hex, 16).ok());
+    Some(FileKey { device: makedev(major?, minor?), inode: words.next()?.parse().ok()? })
+}
+
 pub(super) fn read_areas(host_pid: i32) -> Copied<Vec<Area>> {
     let (text, mut areas) = (read_proc(host_pid, "smaps")?, Vec::new());
     let mut rest = &text[..];
@@ -45,13 +59,17 @@ pub(super) fn read_areas(host_pid: i32) -> Copied<Vec<Area>> {
         let flags;
         (flags, rest) = after.split_once('\n').unwrap_or((after, ""));
         let mapping = lines.lines().next().and_then(Mapping::parse).ok_or("smaps is malformed")?;
-        let has_private_pages = !mapping.is_shared
-            && (field(lines, "Anonymous")? != "0 kB" || field(lines, "Swap")? != "0 kB");
+        let key = parse_key(lines).ok_or("smaps is malformed")?;
+        let has_swapped_pages = field(lines, "Swap")? != "0 kB";
+        let has_private_pages =
+            !mapping.is_shared && (field(lines, "Anonymous")? != "0 kB" || has_swapped_pages);
         let is_unnamed = mapping.is_shared && !mapping.path.starts_with('/');
-        if is_unnamed || mapping.path.ends_with(" (deleted)") {
+        let is_memory = memfd_name(&mapping.path).is_some() || is_segment(&mapping.path);
+        if is_unnamed || mapping.path.ends_with(DELETED) && !is_memory {
             return Err(Refusal(format!("{} is mapped", mapping.path)));
         }
-        let area = Area { mapping, flags: flags.to_string(), has_private_pages };
+        let area =
+            Area { mapping, key, has_swapped_pages, flags: flags.to_string(), has_private_pages };
         refuse_if(REFUSED_FLAGS.iter().any(|it| area.has(it)), "memory is locked or special")?;
         areas.push(area);
     }
@@ -64,7 +82,13 @@ pub(super) fn find_clock(areas: &[Area]) -> Copied<u64> {
 }
 
 /// Replaces the memory of the new process `to` by that of `from`.
-pub(super) fn copy(areas: &[Area], from: &Remote, to: &Remote) -> Copied<()> {
+pub(super) fn copy(
+    areas: &[Area],
+    segments: &[Segment],
+    from: &Remote,
+    to: &Remote,
+    files: &mut Files,
+) -> Copied<()> {
     for mapping in read_mappings(to.host_tid()) {
         let Range { start, end } = mapping.range;
         if is_fixed(&mapping) {
@@ -74,24 +98,44 @@ pub(super) fn copy(areas: &[Area], from: &Remote, to: &Remote) -> Copied<()> {
             to.call(SYS_munmap, &[start, end - start])?;
         }
     }
-    for group in
-        areas.chunk_by(|a, b| a.mapping.path == b.mapping.path && a.has("sh") == b.has("sh"))
-    {
-        let first = &group[0];
-        if is_fixed(&first.mapping) {
+    let is_same_file = |a: &Area, b: &Area| {
+        (a.key, &a.mapping.path, a.has("sh")) == (b.key, &b.mapping.path, b.has("sh"))
+    };
+    for group in areas.chunk_by(is_same_file).filter(|group| !is_fixed(&group[0].mapping)) {
+        if is_segment(&group[0].mapping.path) {
+            group.iter().try_for_each(|it| files.shared_memory.attach(it, segments, from, to))?;
             continue;
         }
-        let mut fd = None;
-        if first.mapping.path.starts_with('/') {
-            let access = if first.has("sh") { libc::O_RDWR } else { libc::O_RDONLY };
-            let path = to.put_text(&first.mapping.path)?;
-            fd = Some(to.call(SYS_openat, &[libc::AT_FDCWD as u64, path, access as u64])?);
-        }
+        let fd = open_mapped_file(group, from, to, files)?;
         group.iter().try_for_each(|area| map(area, fd, to))?;
         fd.map(|fd| to.call(SYS_close, &[fd])).transpose()?;
     }
     copy_pages(areas, from, to)?;
     copy_boundaries(from, to)
+}
+
+/// Opens the file that all of `areas` map in `to`. Returns `None` for private anonymous memory.
+fn open_mapped_file(
+    areas: &[Area],
+    from: &Remote,
+    to: &Remote,
+    files: &mut Files,
+) -> Copied<Option<u64>> {
+    let Area { key, mapping: Mapping { path, .. }, .. } = &areas[0];
+    let access = if areas[0].has("sh") { OFlags::RDWR } else { OFlags::RDONLY };
+    if let Some(name) = memfd_name(path) {
+        for area in areas {
+            files.shared_memory.copy_mapped(area, name, from, &mut files.keys)?;
+        }
+        Channel::open(to, 2)?.pass(&files.shared_memory.open(*key, access)?, 0)?;
+        return Ok(Some(0));
+    } else if !path.starts_with('/') {
+        return Ok(None);
+    } else if access == OFlags::RDONLY && files.keys.rewritten.contains(key) {
+        return Err(Refusal(format!("{path} is mapped, and differs from the image")));
+    }
+    let arguments = [libc::AT_FDCWD as u64, to.put_text(path)?, access.bits().into()];
+    Ok(Some(to.call(SYS_openat, &arguments)?))
 }
 
 fn map(area: &Area, fd: Option<u64>, to: &Remote) -> Copied<()> {

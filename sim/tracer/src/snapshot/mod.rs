@@ -5,15 +5,20 @@
 //! original. State that cannot be copied, or that differs afterwards, causes a [`Refusal`].
 
 mod attributes;
+mod credentials;
 mod descriptors;
 mod files;
 mod memory;
 mod processes;
+mod segments;
+mod shared_memory;
+mod sockets;
 mod store;
 
 pub(crate) use attributes::knows_prctl;
 pub(crate) use files::Files;
 pub(crate) use processes::Processes;
+pub(crate) use shared_memory::original_path;
 pub(crate) use store::Store;
 
 use crate::error::Error;
@@ -22,6 +27,10 @@ use crate::storage::FileKey;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::panic::Location;
+
+/// What `/proc` appends to the path of a file that has no name.
+const DELETED: &str = " (deleted)";
+pub(crate) const TOO_LARGE: &str = "it is too large for SQUALL_SNAPSHOT_MEMORY";
 
 /// The reason why a node has not been copied. The original is unchanged.
 #[derive(Debug)]
@@ -65,26 +74,40 @@ pub(crate) struct Keys {
     pub(crate) volumes: Vec<(u64, u64)>,
     /// The old and new device of each mount that is not a volume. Its inode numbers do not change.
     pub(crate) mounts: Vec<(u64, u64)>,
+    /// The old and new device of each overlay. Every file of its upper layer is in `files`.
+    pub(crate) overlays: Vec<(u64, u64)>,
+    /// The files of lower layers that have been written. An earlier mapping has the old contents.
+    pub(crate) rewritten: Vec<FileKey>,
 }
 
 impl Keys {
     pub(crate) fn insert(&mut self, old: FileKey, new: FileKey) {
-        self.files.insert(self.files.partition_point(|it| it.0 < old), (old, new));
+        match self.files.binary_search_by_key(&old, |it| it.0) {
+            Ok(index) => self.files[index].1 = new,
+            Err(index) => self.files.insert(index, (old, new)),
+        }
     }
 
     pub(crate) fn device(&self, old: u64) -> u64 {
-        self.volumes.iter().chain(&self.mounts).find(|it| it.0 == old).map_or(old, |it| it.1)
+        let mut devices = self.volumes.iter().chain(&self.mounts).chain(&self.overlays);
+        devices.find(|it| it.0 == old).map_or(old, |it| it.1)
     }
 
-    pub(crate) fn is_on_volume(&self, old: FileKey) -> bool {
+    pub(crate) fn is_on_overlay(&self, old: FileKey) -> bool {
+        self.overlays.iter().any(|it| it.0 == old.device)
+    }
+
+    /// Whether a file belongs to the node alone, and not to the host or to an image.
+    fn is_private(&self, old: FileKey) -> bool {
         self.volumes.iter().any(|it| it.0 == old.device)
+            || self.is_on_overlay(old) && !old.is_from_lower_layer()
     }
 
     /// Returns `None` for a file that the node has removed. A file of the host keeps its key.
     pub(crate) fn get(&self, old: FileKey) -> Option<FileKey> {
         match self.files.binary_search_by_key(&old, |it| it.0) {
             Ok(index) => Some(self.files[index].1),
-            Err(_) if self.is_on_volume(old) => None,
+            Err(_) if self.is_private(old) => None,
             Err(_) => Some(FileKey { device: self.device(old.device), ..old }),
         }
     }
@@ -116,6 +139,6 @@ fn field<'t>(text: &'t str, name: &str) -> Copied<&'t str> {
 fn read_link(link: &str) -> Copied<String> {
     let path = std::fs::read_link(link)?.into_os_string().into_string();
     let path = path.map_err(|_| "a path is not UTF-8")?;
-    refuse_if(path.ends_with(" (deleted)"), "a removed file is open")?;
+    refuse_if(path.ends_with(DELETED), "a removed file is open")?;
     Ok(path)
 }

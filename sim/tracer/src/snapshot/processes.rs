@@ -2,12 +2,15 @@
 
 use super::attributes::{self, node_id};
 use super::memory::{self, Area};
-use super::{Copied, Files, descriptors, field, read_link, read_proc, refuse_if};
+use super::sockets::Creator;
+use super::{Copied, Files, descriptors, field, read_link, read_proc, refuse_if, segments};
 use crate::arch::cpu_model;
 use crate::ipc::Command;
 use crate::node::{Node, Tid, map_clock_file};
 use crate::ptrace::{Borrowed, Remote, Stop, Tracee, reap};
-use crate::sandbox::Sandbox;
+use crate::sandbox::{Sandbox, Segment};
+use rustix::process::{Pid, Signal, kill_process};
+use std::collections::BTreeMap;
 
 const THREAD_FLAGS: i32 = libc::CLONE_VM
     | libc::CLONE_FS
@@ -15,6 +18,7 @@ const THREAD_FLAGS: i32 = libc::CLONE_VM
     | libc::CLONE_SIGHAND
     | libc::CLONE_THREAD
     | libc::CLONE_SYSVSEM;
+const SIBLING_FLAGS: i32 = libc::CLONE_PARENT | libc::SIGCHLD;
 
 struct Original {
     pid: Tid,
@@ -31,6 +35,11 @@ pub(crate) struct Processes {
     pub(crate) sandbox: Option<Sandbox>,
     /// The host's ids of all new threads, in the order of their creation.
     created: Vec<i32>,
+    /// The first thread of each new process. A process that the original lacks is a *stand-in*: it
+    /// briefly takes the pid of an exited process, to which a session, group or segment refers.
+    leaders: BTreeMap<Tid, Remote>,
+    /// For each session, a member that is a child of init.
+    sessions: BTreeMap<Tid, Remote>,
     /// The last thread id that the copy's PID namespace has assigned.
     last_id: i32,
     /// The threads that have been copied completely.
@@ -72,21 +81,68 @@ impl Processes {
     /// Copies the processes of `node` into [`Processes::sandbox`].
     pub(crate) fn copy(&mut self, node: &Node, files: &mut Files) -> Copied<()> {
         let Some(source) = &node.sandbox else { return Ok(()) };
-        let (originals, mut leaders) = (std::mem::take(&mut self.originals), Vec::new());
+        let (originals, expected) =
+            (std::mem::take(&mut self.originals), source.describe_namespaces()?);
         for original in &originals {
             let parent: i32 = field(&original.status, "PPid")?.parse()?;
-            let index = originals.iter().position(|it| it.host_pid == parent);
-            let parent = index.map(|index| leaders.get(index).ok_or("a child precedes its parent"));
-            let leader = self.create_process(original, parent.transpose()?)?;
-            leaders.push(leader);
+            let parent = originals.iter().find(|it| it.host_pid == parent).map(|it| it.pid);
+            self.create_process(original, parent)?;
         }
-        for (original, leader) in originals.iter().zip(&leaders) {
-            self.fill_process(node, original, leader, files)?;
+        self.create_segments(&expected.segments, node.last_segment)?;
+        // Copy memory before descriptors. Copying memory opens and closes the mapped files, and
+        // closing a file would release the locks that were copied for it.
+        let mut sources = Vec::new();
+        for Original { pid, areas, .. } in &originals {
+            let source = Borrowed::new(&node.threads[pid].tracee, memory::find_clock(areas)?)?;
+            memory::copy(areas, &expected.segments, &source.remote, &self.leaders[pid], files)?;
+            sources.push(source);
         }
-        let expected = source.describe_namespaces()?;
-        self.sandbox().set_last_id(expected.0)?;
+        for segment in &expected.segments {
+            segments::finish(segment, &self.leaders[&Tid(segment.last_user)])?;
+        }
+        self.remove_stand_ins(node)?;
+        for (original, source) in originals.iter().zip(&sources) {
+            self.fill_process(node, original, source, files)?;
+        }
+        self.sandbox().set_last_id(expected.last_id)?;
         let is_equal = self.sandbox().describe_namespaces()? == expected;
-        refuse_if(!is_equal, "a zombie, or an object of System V or POSIX IPC")
+        refuse_if(!is_equal, "a zombie, a System V semaphore or a message queue")
+    }
+
+    fn create_segments(&mut self, all: &[Segment], last_id: Option<u64>) -> Copied<()> {
+        let Some(last_id) = last_id else { return Ok(()) };
+        let sibling = self.sessions.values().next().cloned();
+        let sibling = sibling.ok_or("an idle node has used System V shared memory")?;
+        for segment in all {
+            segments::create(segment, &self.find_or_stand_in(Tid(segment.creator), &sibling)?)?;
+            self.find_or_stand_in(Tid(segment.last_user), &sibling)?;
+        }
+        if all.last().is_none_or(|segment| segment.id < last_id) {
+            segments::skip_ids(last_id, &sibling)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the process `pid`. If there is none, creates a stand-in that leads its own group.
+    fn find_or_stand_in(&mut self, pid: Tid, sibling: &Remote) -> Copied<Remote> {
+        if let Some(process) = self.leaders.get(&pid) {
+            return Ok(process.clone());
+        }
+        let stand_in = self.clone_thread(sibling, SIBLING_FLAGS, pid)?;
+        stand_in.call(libc::SYS_setpgid, &[])?;
+        self.leaders.insert(pid, stand_in.clone());
+        Ok(stand_in)
+    }
+
+    /// Kills the stand-ins. They are children of init, so no program receives a `SIGCHLD`.
+    fn remove_stand_ins(&mut self, node: &Node) -> Copied<()> {
+        for (_, stand_in) in self.leaders.iter().filter(|it| !node.processes.contains_key(it.0)) {
+            let host_pid = stand_in.host_tid();
+            kill_process(Pid::from_raw(host_pid).expect("process ids are positive"), Signal::KILL)?;
+            reap(host_pid);
+            self.created.retain(|other| *other != host_pid);
+        }
+        Ok(())
     }
 
     fn set_next_id(&mut self, Tid(id): Tid) -> Copied<()> {
@@ -108,55 +164,80 @@ impl Processes {
     }
 
     /// Executes the original's program, and stops it before its first instruction.
-    fn create_process(&mut self, original: &Original, parent: Option<&Remote>) -> Copied<Remote> {
-        let program = read_link(&format!("/proc/{}/exe", original.host_pid))?;
-        let host_pid = if let Some(parent) = parent {
-            let child = self.clone_thread(parent, libc::SIGCHLD, original.pid)?;
-            if node_id(&original.status, "NSsid")? == original.pid.0 {
-                child.call(libc::SYS_setsid, &[])?;
-            } else {
-                child.call(libc::SYS_setpgid, &[0, node_id(&original.status, "NSpgid")? as u64])?;
-            }
-            let path = child.buffer() + 16;
-            let arguments = [&path.to_ne_bytes()[..], &[0; 8], program.as_bytes(), &[0]].concat();
-            let stop = child.begin(libc::SYS_execve, &[path, child.put(&arguments)?])?;
-            refuse_if(stop != Stop::Exec, "a program is no longer executable")?;
-            child.host_tid()
-        } else {
-            self.set_next_id(original.pid)?;
-            let command = Command { words: vec![program], ..Command::default() };
+    fn create_process(&mut self, original: &Original, parent: Option<Tid>) -> Copied<()> {
+        const OBSTACLE: &str = "a session or a process group";
+        let (pid, program) =
+            (original.pid, read_link(&format!("/proc/{}/exe", original.host_pid))?);
+        let session = Tid(node_id(&original.status, "NSsid")?);
+        let group = Tid(node_id(&original.status, "NSpgid")?);
+        refuse_if(self.leaders.contains_key(&pid), OBSTACLE)?;
+        if parent.is_none() && !self.leaders.contains_key(&session) {
+            self.set_next_id(session)?;
+            let command = Command { words: vec![program.clone()], ..Command::default() };
             let host_pid = self.sandbox().spawn(&command)?.pid;
             self.created.push(host_pid);
-            host_pid
+            self.add_leader(session, host_pid)?;
+            self.sessions.insert(session, self.leaders[&session].clone());
+            if session == pid {
+                return Ok(());
+            }
+        }
+        let sibling = self.sessions.get(&session).cloned().ok_or(OBSTACLE);
+        let child = if let Some(parent) = parent {
+            let parent = self.leaders.get(&parent).cloned().ok_or("a child precedes its parent")?;
+            self.clone_thread(&parent, libc::SIGCHLD, pid)?
+        } else {
+            self.clone_thread(&sibling.clone()?, SIBLING_FLAGS, pid)?
         };
+        if group != pid && !self.leaders.contains_key(&group) {
+            self.find_or_stand_in(group, &sibling?)?;
+        }
+        if session == pid {
+            child.call(libc::SYS_setsid, &[])?;
+        } else {
+            child.call(libc::SYS_setpgid, &[0, group.0 as u64]).map_err(|_| OBSTACLE)?;
+        }
+        let path = child.buffer() + 16;
+        let arguments = [&path.to_ne_bytes()[..], &[0; 8], program.as_bytes(), &[0]].concat();
+        let stop = child.begin(libc::SYS_execve, &[path, child.put(&arguments)?])?;
+        refuse_if(stop != Stop::Exec, "a program is no longer executable")?;
+        self.add_leader(pid, child.host_tid())
+    }
+
+    /// Prepares a process that is stopped at `PTRACE_EVENT_EXEC` for injected syscalls.
+    fn add_leader(&mut self, pid: Tid, host_pid: i32) -> Copied<()> {
         let mut tracee = Tracee::new(host_pid);
         let clock = tracee.run_before_first_instruction(|tracee, _| {
             cpu_model::apply(tracee)?;
             map_clock_file(tracee)
         })?;
-        Ok(Remote::new(tracee, clock)?)
+        self.leaders.insert(pid, Remote::new(tracee, clock)?);
+        Ok(())
     }
 
     fn fill_process(
         &mut self,
         node: &Node,
         original: &Original,
-        leader: &Remote,
+        source: &Borrowed,
         files: &mut Files,
     ) -> Copied<()> {
-        let (process, clock) =
-            (&node.processes[&original.pid], memory::find_clock(&original.areas)?);
-        let source = Borrowed::new(&node.threads[&original.pid].tracee, clock)?;
-        // Copy memory before descriptors. Copying memory opens and closes the mapped files, and
-        // closing a file would release the locks that were copied for it.
-        memory::copy(&original.areas, &source.remote, leader)?;
-        descriptors::copy(process, leader, files)?;
+        let (process, clock) = (&node.processes[&original.pid], source.remote.clock);
+        let leader = &self.leaders[&original.pid].clone();
+        // The working directory comes first, because a Unix socket can have a relative path.
+        let directory = read_link(&format!("/proc/{}/cwd", original.host_pid))?;
+        leader.call(libc::SYS_chdir, &[leader.put_text(&directory)?])?;
+        let creator = Creator { remote: leader, node, original_pid: original.host_pid };
+        descriptors::copy(process, &creator, files)?;
+        if node.has_signal_driven_io {
+            descriptors::copy_owners(process, &source.remote, leader)?;
+        }
         attributes::copy_process(&original.status, &source.remote, leader)?;
         for &tid in process.threads.iter().filter(|tid| **tid != original.pid) {
             let thread = self.clone_thread(leader, THREAD_FLAGS, tid)?;
             self.finish_thread(tid, &Borrowed::new(&node.threads[&tid].tracee, clock)?, &thread)?;
         }
-        self.finish_thread(original.pid, &source, leader)
+        self.finish_thread(original.pid, source, leader)
     }
 
     fn finish_thread(&mut self, tid: Tid, original: &Borrowed, copy: &Remote) -> Copied<()> {

@@ -1,8 +1,9 @@
 //! Keeps a tracer's snapshots. A snapshot consists of processes and mounts in the tracer's
 //! namespaces, so it disappears when the tracer exits or is killed.
 
+use super::{Copied, Refusal};
 use crate::error::{During, Error};
-use crate::ipc::SnapshotRequest;
+use crate::ipc::{Obstacle, SnapshotRequest};
 use crate::node::Node;
 use crate::ptrace::interrupts::resident_memory;
 use crate::random::Random;
@@ -17,6 +18,8 @@ const TEST_VARIABLE: &str = "SQUALL_TEST_SNAPSHOTS";
 
 pub(crate) struct Store {
     snapshots: Vec<(usize, Node)>,
+    /// Why the latest request has not saved a snapshot.
+    pub(crate) obstacle: Option<Box<Obstacle>>,
     log: Option<File>,
     test_interval: u64,
     random: Random,
@@ -28,7 +31,13 @@ impl Store {
         let test_interval = std::env::var(TEST_VARIABLE).map_or(0, |it| it.parse().unwrap_or(0));
         let open = |path| File::options().create(true).append(true).open(path);
         let log = std::env::var_os(LOG_VARIABLE).map(open).transpose().during(LOG_VARIABLE)?;
-        Ok(Store { snapshots: Vec::new(), log, test_interval, random: Random::new(0) })
+        Ok(Store {
+            snapshots: Vec::new(),
+            obstacle: None,
+            log,
+            test_interval,
+            random: Random::new(0),
+        })
     }
 
     /// Returns the value for [`Response::memory`](crate::ipc::Response).
@@ -42,17 +51,22 @@ impl Store {
         match request {
             SnapshotRequest::Save { id, limit } => {
                 let node = nodes.get(&index)?;
-                let size = node.size();
-                if size > limit {
-                    self.log(node, "it is too large for SQUALL_SNAPSHOT_MEMORY");
-                    return None;
+                match self.copy(node, limit) {
+                    Ok((copy, size)) => {
+                        self.snapshots.push((id, copy));
+                        Some(size)
+                    }
+                    Err(Refusal(reason)) => {
+                        let (node, reason) =
+                            (node.boot.name.clone(), reason.escape_debug().to_string());
+                        self.obstacle = Some(Box::new(Obstacle { node, reason }));
+                        None
+                    }
                 }
-                self.snapshots.push((id, self.copy(node)?));
-                Some(size)
             }
             SnapshotRequest::Restore(id) => {
                 nodes.remove(&index).into_iter().for_each(Node::discard);
-                nodes.insert(index, self.copy(&self.snapshots[find(id?)?].1)?);
+                nodes.insert(index, self.copy(&self.snapshots[find(id?)?].1, u64::MAX).ok()?.0);
                 Some(0)
             }
             SnapshotRequest::Discard(id) => {
@@ -66,10 +80,10 @@ impl Store {
         }
     }
 
-    fn copy(&self, node: &Node) -> Option<Node> {
-        let copy = node.copy();
+    fn copy(&self, node: &Node, limit: u64) -> Copied<(Node, u64)> {
+        let copy = node.copy(limit);
         self.log(node, copy.as_ref().map_or_else(|refusal| &refusal.0[..], |_| "copied"));
-        copy.ok()
+        copy
     }
 
     fn log(&self, node: &Node, result: &str) {
@@ -84,7 +98,7 @@ impl Store {
     pub(crate) fn exercise(&mut self, node: &mut Node) {
         if self.test_interval > 0
             && self.random.below(self.test_interval) == 0
-            && let Some(mut other) = self.copy(node)
+            && let Ok((mut other, _)) = self.copy(node, u64::MAX)
         {
             if self.random.below(4) != 0 {
                 std::mem::swap(node, &mut other);

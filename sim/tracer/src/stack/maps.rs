@@ -36,7 +36,7 @@ impl Mapping {
             is_executable: permissions.contains('x'),
             is_shared: permissions.contains('s'),
             offset: number(offset)?,
-            path: path.trim().to_string(),
+            path: crate::snapshot::original_path(path.trim()).to_string(),
         })
     }
 

@@ -2,6 +2,7 @@
 
 use super::{Storage, SyncRequest};
 use crate::ipc::SyncId;
+use crate::snapshot::{Copied, refuse_if};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use std::collections::{BTreeMap, VecDeque};
@@ -13,6 +14,7 @@ pub(crate) struct AioContextId {
     pub(crate) address: u64,
 }
 
+#[derive(Clone)]
 pub(crate) struct AioEvent {
     pub(crate) data: u64,
     /// The address of the request's `struct iocb` in the program.
@@ -57,6 +59,16 @@ pub(crate) struct Aio {
 }
 
 impl Aio {
+    pub(super) fn copy(&self) -> Copied<Aio> {
+        let mut contexts = BTreeMap::new();
+        for (id, old) in &self.contexts {
+            refuse_if(!old.syncing.is_empty(), "an asynchronous sync is in progress")?;
+            let (completed, syncing) = (old.completed.clone(), BTreeMap::new());
+            contexts.insert(*id, AioContext { completed, syncing, ..*old });
+        }
+        Ok(Aio { contexts })
+    }
+
     /// Completes the AIO request that waits for a sync. Returns false if no request waits for that
     /// sync.
     pub(super) fn complete_sync(&mut self, id: SyncId, ok: bool) -> bool {

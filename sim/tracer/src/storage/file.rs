@@ -22,6 +22,12 @@ impl FileKey {
     pub(crate) fn of(stat: &Stat) -> FileKey {
         FileKey { device: stat.st_dev, inode: stat.st_ino }
     }
+
+    /// Whether a file of an overlay originates in the lower layer. With `xino`, the highest bits of
+    /// an inode number identify the layer.
+    pub(crate) fn is_from_lower_layer(self) -> bool {
+        self.inode >> 48 != 0
+    }
 }
 
 /// A file that the tracer has opened, possibly with `O_PATH`, and the result of `fstat` at that

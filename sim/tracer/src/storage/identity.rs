@@ -155,8 +155,7 @@ impl Storage {
     /// Holds a changed image file open, so that its host inode number stays the same. Otherwise
     /// overlayfs would renumber the copied-up file once the host evicts it from its caches.
     pub(crate) fn pin(&mut self, file: &OpenFile) {
-        // With `xino`, the highest bits of an inode number identify the lower layer.
-        let is_from_image = self.is_image(file.stat.st_dev) && file.stat.st_ino >> 48 != 0;
+        let is_from_image = self.is_image(file.stat.st_dev) && file.key().is_from_lower_layer();
         if !is_from_image || file.file_type() == FileType::Directory {
             return;
         }

@@ -21,7 +21,7 @@ mod tests;
 
 pub(crate) use aio::{AioContext, AioContextId, AioEvent};
 pub(crate) use changes::Name;
-pub(crate) use copy::TreeCopy;
+pub(crate) use copy::{TreeCopy, copy_unnamed_file, match_overlay_files};
 pub(crate) use file::{FileKey, OpenFile};
 pub(crate) use identity::FileTable;
 pub(crate) use import::Numbering;

@@ -2,6 +2,7 @@
 //! output directory.
 
 use super::SweepSettings;
+use super::boots::BootCosts;
 use crate::host::console::{Console, create_hang_watchdog};
 use squall_engine::plan::Plan;
 use squall_engine::subject::{PlanError, Subject};
@@ -25,6 +26,7 @@ pub(super) struct SweepHost<'a> {
     pub(super) deadline: Option<Duration>,
     pub(super) handler_timeout: Duration,
     pub(super) coverage: Option<&'a Collector>,
+    pub(super) boots: Option<&'a BootCosts>,
     /// Receives the runs of the search, but not those of the shrinker.
     pub(super) failures: Option<(&'a FailureStore, &'a Sweep<'a>)>,
 }
@@ -46,6 +48,7 @@ impl<'a> SweepHost<'a> {
             deadline,
             handler_timeout,
             coverage: None,
+            boots: None,
             failures: None,
         }
     }
@@ -79,7 +82,11 @@ impl SweepEnvironment for SweepHost<'_> {
     ) -> Result<FinishedRun, PlanError> {
         let mut executor = Executor::new(subject, self.clock, watchdog).with_handles(handles);
         if self.failures.is_some() && subject.starts_programs() {
-            executor.run(plan, reader)
+            let (started, run) = (self.clock(), executor.run(plan, reader));
+            if let Some(boots) = self.boots {
+                boots.add_run(handles, self.clock().saturating_sub(started));
+            }
+            run
         } else {
             executor.run_without_history(plan, reader)
         }

@@ -44,6 +44,7 @@ pub(crate) fn merge(
         deadline: None,
         handler_timeout: DEFAULT_TIMEOUT,
         coverage: None,
+        boots: None,
         failures: None,
     };
     let mut rechecked = RecheckResults::default();

@@ -1,6 +1,7 @@
 //! Implements `squall sweep`, which runs many seeds in parallel and groups the failures.
 
 mod args;
+mod boots;
 mod code_coverage;
 mod crash_points;
 mod exhaustive;
@@ -227,8 +228,8 @@ fn run_with_progress(
     console: &mut Console<'_>,
 ) -> Result<(Progress, Vec<CrashPointResult>, Option<CoverageSummary>), CliError> {
     code_coverage::remove_files(host.dir)?;
-    let collector = Collector::default();
-    let host = &SweepHost { coverage: Some(&collector), ..*host };
+    let (collector, boots) = (Collector::default(), boots::BootCosts::default());
+    let host = &SweepHost { coverage: Some(&collector), boots: Some(&boots), ..*host };
     let save_summary = |progress: &Progress| {
         if let Some((store, _)) = host.failures {
             host.dir.record_message(store.save(Default::default()));
@@ -275,6 +276,9 @@ fn run_with_progress(
     };
     reporter.finish();
     let (progress, points) = progress?;
+    if let Some(note) = boots.describe() {
+        console.eprint_line(&format!("squall: {note}"));
+    }
     host.dir.record_error(save_summary(&progress));
     Ok((progress, points, code_coverage::write_files(&collector.take(), host.dir)))
 }

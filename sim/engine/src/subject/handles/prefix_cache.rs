@@ -6,6 +6,7 @@
 use std::any::Any;
 use std::cell::{Cell, RefCell, RefMut};
 use std::rc::Rc;
+use std::time::Duration;
 
 /// State that one run saves for later runs. Clones share it, and dropping the last clone frees it.
 #[derive(Clone, Debug, Default)]
@@ -15,8 +16,19 @@ pub struct PrefixCache(Rc<Contents>);
 struct Contents {
     state: RefCell<Option<Box<dyn Any>>>,
     reuses: Cell<u64>,
+    repeated_boots: RefCell<Vec<RepeatedBoot>>,
     /// The number of live [`Bypass`] guards.
     bypasses: Cell<u32>,
+}
+
+/// A boot that a run has repeated for lack of a snapshot.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct RepeatedBoot {
+    /// The node's name, or `None` for all nodes.
+    pub node: Option<String>,
+    pub obstacle: String,
+    pub host_time: Duration,
 }
 
 /// While this guard exists, no run uses its cache.
@@ -44,6 +56,13 @@ impl PrefixCache {
     /// Records that a run has reused a cached prefix.
     pub fn record_reuse(&self) {
         self.0.reuses.set(self.reuses() + 1);
+    }
+
+    /// Returns the repeated boots that no caller has removed yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn repeated_boots(&self) -> RefMut<'_, Vec<RepeatedBoot>> {
+        self.0.repeated_boots.borrow_mut()
     }
 
     /// Returns the number of runs that have not started from the beginning.

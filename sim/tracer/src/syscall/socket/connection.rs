@@ -22,7 +22,9 @@ pub(in crate::syscall) fn bind(cx: &mut Context<'_>, fd: Fd, name: Address, size
 }
 
 pub(in crate::syscall) fn listen(cx: &mut Context<'_>, fd: Fd, backlog: u32) -> Handled {
-    let Target::Emulated(socket) = Target::of(cx, fd)? else { return Ok(Action::PassThrough) };
+    let Target::Emulated(socket) = Target::of(cx, fd)? else {
+        return unix::listen(cx, fd, backlog);
+    };
     cx.node.network.listen(socket.inet.ok_or(Errno::OPNOTSUPP)?.id, backlog as usize)?;
     ok(0)
 }

@@ -3,6 +3,7 @@
 use super::{address, wait_until};
 use crate::node::{Deadline, READABLE, WaitKey};
 use crate::ptrace::Failure;
+use crate::storage::OpenFile;
 use crate::syscall::{Action, Context, Fd, Handled, fail, fs, ok};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, ioctl_fionbio};
@@ -52,6 +53,13 @@ fn autobind(cx: &mut Context<'_>, family: &[u8]) -> Handled {
             Err(failure) => return Err(failure),
         }
     }
+}
+
+/// Records the backlog for snapshots, since no socket option returns it.
+pub(super) fn listen(cx: &mut Context<'_>, fd: Fd, backlog: u32) -> Handled {
+    let key = OpenFile::new(cx.copy(fd)?)?.key();
+    cx.node.unix_backlogs.insert(key, backlog);
+    Ok(Action::PassThrough)
 }
 
 fn deadline(cx: &mut Context<'_>, copy: &OwnedFd, of: Timeout) -> Result<Option<Deadline>, Errno> {
