@@ -4,7 +4,6 @@
 #include <assert.h>
 #include <fcntl.h>
 #include <grp.h>
-#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -20,10 +19,9 @@
 #include <unistd.h>
 
 enum { FILES = 8, MEMORIES = 4, SIZE = 1 << 24 };
-static int files[FILES], segment, listener, pair[2];
+static int files[FILES], segment, listener, lock[2];
 static char *memories[MEMORIES];
 static unsigned long aio, hash;
-static volatile int signals;
 static struct sockaddr_un address = {AF_UNIX, "/tmp/socket"};
 
 static void say(const char *format, ...) {
@@ -35,8 +33,6 @@ static void say(const char *format, ...) {
     for (char *at = line; *at; at++) hash = hash * 31 + *at;
     dprintf(1, "<<%s>>\n", line);
 }
-
-static void count_signal(int number) { signals += number == SIGIO; }
 
 static char *map(int fd) {
     return mmap(0, SIZE, PROT_READ | PROT_WRITE, MAP_SHARED | (fd < 0 ? MAP_ANONYMOUS : 0), fd, 0);
@@ -69,9 +65,7 @@ static void create_state(void) {
     close(closed), unlink(address.sun_path);
     listener = socket(AF_UNIX, SOCK_STREAM, 0);
     assert(!bind(listener, (void *)&address, sizeof address) && !listen(listener, 2));
-    assert(!socketpair(AF_UNIX, SOCK_STREAM, 0, pair) && !syscall(SYS_io_setup, 1, &aio));
-    signal(SIGIO, count_signal);
-    assert(!fcntl(pair[0], F_SETOWN, getpid()) && !fcntl(pair[0], F_SETFL, O_ASYNC));
+    assert(!pipe(lock) && write(lock[1], "", 1) == 1 && !syscall(SYS_io_setup, 1, &aio));
 }
 
 static void observe_files(void) {
@@ -98,7 +92,8 @@ static void observe_ipc(void) {
     struct ucred peer;
     struct stat file;
     struct shmid_ds status;
-    int queued = 0, client, byte;
+    int queued = 0, client;
+    char token;
     while (client = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0),
            !connect(client, (void *)&address, sizeof address)) {
         getsockopt(client, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof peer});
@@ -107,15 +102,15 @@ static void observe_ipc(void) {
     assert(!close(client) && queued && !stat(address.sun_path, &file));
     say("socket %d %d %d %lu %d", queued, peer.pid, peer.uid, file.st_ino, file.st_uid);
     while (queued--) close(accept(listener, 0, 0));
-    assert(write(pair[1], "", 1) == 1 && read(pair[0], &byte, 1) == 1);
+    assert(read(lock[0], &token, 1) == 1 && write(lock[1], &(char){token + 1}, 1) == 1);
     assert(!shmctl(segment, IPC_STAT, &status));
     say("segment %lu %d %d", status.shm_nattch, status.shm_lpid, use_segment_id());
-    say("signals %d, aio %ld", signals, syscall(SYS_io_submit, aio, 0, 0));
+    say("token %d, aio %ld", token, syscall(SYS_io_submit, aio, 0, 0));
 }
 
 int main(void) {
     // A snapshot is taken only if it is cheaper than the boot.
-    for (volatile int i = 0; i < 200000000; i++) {}
+    for (int i = access("/new", F_OK) ? 200000000 : 0; i; i--) hash = hash * hash + i;
     create_state();
     int is_daemon = !fork();
     if (is_daemon && setsid() && fork()) return 0;

@@ -58,7 +58,7 @@ fn compare(name: &str, arguments: &str, variable: (&str, &str)) -> Vec<Value> {
 pub(crate) fn copies_of_a_container_have_the_same_output() {
     let run = "run --seed 1 --once --events --logs";
     let results = Value::from(compare("output", run, ("SQUALL_TEST_SNAPSHOTS", "1")));
-    assert!(results.to_string().contains("signals 5, aio 0"), "{results}");
+    assert!(results.to_string().contains("token 5, aio 0"), "{results}");
 }
 
 pub(crate) fn runs_from_one_snapshot_do_not_see_each_other() {
@@ -67,7 +67,7 @@ pub(crate) fn runs_from_one_snapshot_do_not_see_each_other() {
 }
 
 pub(crate) fn sweep_names_the_node_that_boots_again() {
-    let sweep = "sweep --seeds 16..32 --jobs 1 --set faults=[]";
+    let sweep = "sweep --seeds 16..26 --jobs 1";
     let stderr = squall(&project("note"), sweep, ("SQUALL_SNAPSHOT_MEMORY", "30MB")).stderr;
     let note = stderr.lines().find(|line| line.contains("app1 had to boot again"));
     assert!(

@@ -34,7 +34,8 @@ impl Node {
         refuse_if(!self.storage.shared_devices().is_empty(), "nodes share a writable mount")?;
         refuse_if(self.disk_full, "the disk is full")?;
         refuse_if(self.watch.has_events(), "a file has unhandled events")?;
-        refuse_if(self.has_rare_setting, "a rare use of fcntl, prctl or unshare")?;
+        refuse_if(self.has_rare_setting, "a rare use of prctl or unshare")?;
+        refuse_if(self.has_signal_driven_io, "signal-driven I/O")?;
         refuse_if(!self.host_locks.is_empty(), "a file of the host is locked")?;
         refuse_if(!self.open_mappings.is_empty(), "a mapping keeps a file open")?;
         let all = || self.processes.values();
@@ -66,10 +67,6 @@ impl Node {
         }
         volumes.match_free_space(&self.volumes)?;
         let mut copy = self.copy_records(volumes, &tree, &processes, &mut files)?;
-        // With `O_ASYNC`, closing the unused end of a pipe or a socket pair sends a signal.
-        for (_, tracee) in processes.threads.iter().filter(|_| self.has_signal_driven_io) {
-            refuse_if(!tracee.pending_signals()?.is_empty(), "a signal is pending")?;
-        }
         (copy.sandbox, copy.clock_page) = (processes.sandbox.take(), clock_page);
         copy.watch.discard_events();
         Ok((copy, limit - files.shared_memory.room))

@@ -11,9 +11,6 @@ use std::os::fd::{AsFd, OwnedFd};
 /// The size of `struct msghdr` followed by a `struct iovec`.
 const HEADER_SIZE: u64 = 72;
 const CONTROL_SIZE: u64 = 24;
-const F_GETSIG: u64 = 11;
-const F_SETOWN_EX: u64 = 15;
-const F_GETOWN_EX: u64 = 16;
 
 /// A socket pair over which the tracer passes descriptors to a process.
 pub(super) struct Channel<'r> {
@@ -67,20 +64,6 @@ pub(super) fn copy(process: &Process, creator: &Creator<'_>, files: &mut Files) 
     }
     to.call(SYS_close, &[channel.receiver])?;
     locks.iter().try_for_each(|(fd, line)| take_lock(to, *fd, line))
-}
-
-/// Copies the recipient of each descriptor's `SIGIO`.
-pub(super) fn copy_owners(process: &Process, from: &Remote, to: &Remote) -> Copied<()> {
-    for fd in process.descriptors().into_iter().map(|fd| fd.0 as u64) {
-        // With `F_SETSIG`, a signal has the number of the descriptor that enabled `O_ASYNC`.
-        refuse_if(from.call(SYS_fcntl, &[fd, F_GETSIG])? != 0, "a program uses F_SETSIG")?;
-        from.call(SYS_fcntl, &[fd, F_GETOWN_EX, from.buffer()])?;
-        let [owner, ..] = from.words()?;
-        if owner != 0 {
-            to.call(SYS_fcntl, &[fd, F_SETOWN_EX, to.put_words(&[owner])?])?;
-        }
-    }
-    Ok(())
 }
 
 /// Takes the lock that a line of `fdinfo` describes.

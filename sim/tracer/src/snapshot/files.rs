@@ -176,7 +176,10 @@ impl Files {
     }
 
     fn copy_pipe(&mut self, original: &OpenFile, flags: OFlags) -> Copied<OwnedFd> {
-        refuse_if(ioctl_fionread(&original.fd)? > 0, "a pipe has unread data")?;
+        // libuv, and thus Node.js, keeps one byte in a pipe as a lock. For more data, a copy would
+        // need the layout of the pipe's buffers, which decides when a writer blocks.
+        let unread = ioctl_fionread(&original.fd)?;
+        refuse_if(unread > 1, "a pipe has unread data")?;
         let index = self.pipes.iter().position(|it| it.0 == original.key());
         if index.is_none() {
             let (reader, writer) = pipe::pipe_with(PipeFlags::CLOEXEC)?;
@@ -187,6 +190,13 @@ impl Files {
             self.pipes.push((original.key(), [reader, writer]));
         }
         let (_, ends) = &self.pipes[index.unwrap_or(self.pipes.len() - 1)];
+        if !flags.contains(OFlags::WRONLY) && ioctl_fionread(&ends[0])? < unread {
+            // No write can extend the buffer that `tee` creates, so write its byte again.
+            let mut byte = [0];
+            pipe::tee(&original.fd, &ends[1], 1, pipe::SpliceFlags::NONBLOCK)?;
+            rustix::io::read(&ends[0], &mut byte)?;
+            rustix::io::write(&ends[1], &byte)?;
+        }
         let end = ends[usize::from(flags.contains(OFlags::WRONLY))].try_clone()?;
         // `O_LARGEFILE` means that the pipe was opened by path, e.g. `/dev/stdout`. Reopen it too.
         if flags.contains(OFlags::LARGEFILE) {

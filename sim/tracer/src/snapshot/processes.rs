@@ -229,9 +229,6 @@ impl Processes {
         leader.call(libc::SYS_chdir, &[leader.put_text(&directory)?])?;
         let creator = Creator { remote: leader, node, original_pid: original.host_pid };
         descriptors::copy(process, &creator, files)?;
-        if node.has_signal_driven_io {
-            descriptors::copy_owners(process, &source.remote, leader)?;
-        }
         attributes::copy_process(&original.status, &source.remote, leader)?;
         for &tid in process.threads.iter().filter(|tid| **tid != original.pid) {
             let thread = self.clone_thread(leader, THREAD_FLAGS, tid)?;
