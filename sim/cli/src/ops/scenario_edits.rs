@@ -5,7 +5,7 @@ use crate::host::console::Console;
 use crate::ops::{api, inputs, repro_file};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use squall_config::programs::Config;
+use squall_config::programs::{Config, Start};
 use squall_engine::plan::Plan;
 use squall_engine::subject::{PlanKey, ProgramPlan, Subject};
 use squall_explore::repro::{Origin, StoredRepro};
@@ -86,8 +86,13 @@ fn find_edited_check<'c>(old: &'c Config, new: &Config) -> Option<&'c String> {
 /// Returns `plan` without the settings that describe the system under test.
 fn test_of(plan: &Plan) -> Plan {
     let mut plan = plan.clone();
-    ProgramPlan(&mut plan).remove(&[PlanKey::Checksums, PlanKey::Host, PlanKey::SparesLoad]);
-    if let Some(config) = Config::of_plan(&plan) {
+    let keys = [PlanKey::Checksums, PlanKey::Host, PlanKey::SparesLoad, PlanKey::SplitsFirstBoot];
+    ProgramPlan(&mut plan).remove(&keys);
+    if let Some(mut config) = Config::of_plan(&plan) {
+        // Release 0.1.4 translated the same Compose file to `ready`.
+        if config.start == Start::Shared {
+            config.start = Start::Ready;
+        }
         config.test_part().store_in(&mut plan);
     }
     plan
