@@ -269,5 +269,6 @@ fn shared_files_have_no_secrets() {
         project.squall(0, &format!("report {source} --html s.html"));
         check(&project.read("s.html"), &["runs"], &["hunter"]);
     }
-    check(&project.squall(0, "export s.json --format jsonl"), &["restart"], &["hunter"]);
+    // A repro would also list its commands on standard error, which is not part of the export.
+    check(&project.squall(0, "export s.trace --format jsonl"), &["restart"], &["hunter"]);
 }
