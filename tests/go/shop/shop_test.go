@@ -19,11 +19,11 @@ func TestOneKeyForEachOrderChargesOnce(t *testing.T) {
 
 func TestDescriptionsFindOrdersThatRedisHasNotSynced(t *testing.T) {
 	squalltest.Build(t, "bin/shop")
-	args := []string{"--seeds", "1", "--api", "nginx=openapi.yaml", "--api", "payments.proto",
+	args := []string{"shop.toml", "--seeds", "1", "--api", "nginx=openapi.yaml", "--api", "payments.proto",
 		"--set", "config.programs.orders.environment.RETRY_BUG=false",
-		"--set", "config.drivers=[]", "--set", "config.final_checks=[]", "--set", "checks={}"}
-	squalltest.Holds(t, "shop.toml", args...)
-	squalltest.Fails(t, "workload", "placeOrder", "shop.toml", append(args, "--set",
+		"--set", "config.drivers=[]", "--set", "checks={}"}
+	squalltest.Holds(t, args...)
+	squalltest.Fails(t, "workload", "placeOrder", append(args, "--set",
 		`config.programs.redis.command=["redis-server", "--protected-mode", "no"]`)...)
 }
 

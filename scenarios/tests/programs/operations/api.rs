@@ -37,6 +37,7 @@ pub(crate) fn derived_operations_find_lost_writes_that_the_control_keeps() {
     run("BUG=accepts", 0, &["read back 0 acknowledged writes"]);
     run("BUG=forgets --set config.operations.addNote.read_back=''", 0, &[]);
     let conflicts = "BUG=conflicts --set workload.mix={addBook=1,post-report=2} \
+                     --set config.operations.post-report.skip=false \
                      --set config.programs.shop.environment.LEAST";
     run(&format!("{conflicts}=0"), 1, &["`post-report` has failed"]);
     run(&format!("{conflicts}=8"), 0, &["409 Conflict"]);

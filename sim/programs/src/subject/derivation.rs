@@ -10,7 +10,7 @@ use crate::host::{Epilogue, ProgramHost, ProgramProtocol};
 use crate::preview;
 use crate::server::Programs;
 use crate::workloads::declared::{Args, Codec, Hop, Invocation, SessionState, example_value};
-use serde_json::Value;
+use serde_json::{Value, json};
 use squall::engine::plan::Plan;
 use squall::engine::scenario::{Document, ScenarioError};
 use squall::engine::subject::{
@@ -18,6 +18,7 @@ use squall::engine::subject::{
 };
 use squall::prelude::*;
 use squall_config::api::{Reply, Stop, System, Trial};
+use squall_config::toml::format_value;
 use squall_tracer::ipc::{ClientAction, ClientEvent, Input};
 use std::path::Path;
 
@@ -84,16 +85,7 @@ pub(super) fn require_derived(document: &Document) -> Result<(), ScenarioError> 
 /// Returns a plan that only starts the programs and runs their setup.
 fn plan_boot(document: &Document) -> Result<Plan, ScenarioError> {
     let mut document = document.clone();
-    for key in [
-        "api",
-        "operations",
-        "operations_from",
-        "protos",
-        "session",
-        "workload",
-        "drivers",
-        "final_checks",
-    ] {
+    for key in ["api", "operations", "operations_from", "protos", "session", "workload"] {
         document.set(&format!("config.{key}=''"))?;
         document = document.split_config_key(key).map_or(document.clone(), |it| it.1);
     }
@@ -110,7 +102,15 @@ fn plan_boot(document: &Document) -> Result<Plan, ScenarioError> {
     ] {
         document.set(setting)?;
     }
-    Planner::new(crate::subject(), document)?.plan(0)
+    // Drivers and final checks leave only the plan, because a node may exist just for them.
+    let mut checks = Config::of_document(&document)?.final_checks;
+    checks.iter_mut().for_each(|check| check.history = false);
+    document.set(&format!("config.final_checks={}", format_value(&json!(checks))))?;
+    let mut plan = Planner::new(crate::subject(), document)?.plan(0)?;
+    if let Some(config) = Config::of_plan(&plan) {
+        Config { drivers: Vec::new(), final_checks: Vec::new(), ..config }.store_in(&mut plan);
+    }
+    Ok(plan)
 }
 
 fn boot<T>(
