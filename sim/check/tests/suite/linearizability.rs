@@ -414,14 +414,15 @@ fn checker_handles_hundreds_of_pending_writes() {
 #[test]
 fn search_over_many_pending_operations_is_limited_by_budget() {
     let mut history = History::default();
+    // The amounts are negative, because the search prunes a counter that only grows.
     for client in 0..400 {
         history.add_pending(
             client + 1,
-            CounterOp::Add(3 * (i64::from(client) + 1)),
+            CounterOp::Add(-3 * (i64::from(client) + 1)),
             u64::from(client) + 1,
         );
     }
-    history.complete(900, CounterOp::Read, CounterAnswer::Value(3), 1000, 1001);
-    history.complete(900, CounterOp::Read, CounterAnswer::Value(1), 1002, 1003);
+    history.complete(900, CounterOp::Read, CounterAnswer::Value(-3), 1000, 1001);
+    history.complete(900, CounterOp::Read, CounterAnswer::Value(-1), 1002, 1003);
     assert_eq!(linearizable::<Counter>(&history, Budget(300_000)), Verdict::Undecided);
 }
