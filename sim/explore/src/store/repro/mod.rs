@@ -317,8 +317,8 @@ mod tests {
         check(
             "{\"version\": 2,\n \"squal\": 1}",
             "not a repro: unknown field `squal`, expected one of `version`, `squall`, `signature`, \
-             `sentence`, `digest`, `plan`, `origin`, `shrunk`, `cause`, `variants`, `trail` \
-             at line 2 column 8",
+             `sentence`, `digest`, `plan`, `origin`, `shrunk`, `cause`, `variants`, `exercised`, \
+             `trail` at line 2 column 8",
         );
     }
 }
