@@ -106,7 +106,7 @@ fn find_lost_test(executor: &mut Executor<'_>, repro: &Repro) -> Option<String> 
     let has_passed = harness.has_passed(test, &String::from_utf8_lossy(&bytes));
     let test = test.unwrap_or("the repro's test");
     (tapped.exit_code == Some(0) && !has_passed)
-        .then(|| format!("{test} does not pass: it is skipped, ignored, or no longer exists"))
+        .then(|| format!("{test} is skipped, has its result ignored, or no longer exists"))
 }
 
 /// Returns the harness of a repro from `squall exec`, unless its command reports no passes, as with
