@@ -1,6 +1,6 @@
 //! Copies memory that processes share without a named file.
 //!
-//! Only `fork` can pass on an anonymous shared mapping, and a copy's processes are executed anew.
+//! Only `fork` can pass on an anonymous shared mapping, and a copy's processes begin with `execve`.
 //! They map a memfd instead, which [`original_path`] hides.
 
 use super::memory::{Area, PAGE, read_areas};
