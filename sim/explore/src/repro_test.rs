@@ -142,7 +142,10 @@ impl Executor<'_> {
     ) -> Result<ReproReruns, PlanError> {
         let mut reruns = ReproReruns::default();
         let is_recorded = repro.digest.as_ref() == Some(&outcome.digest.to_string());
-        if (is_recorded && !is_stale(repro, outcome)) || outcome.ending != Ending::Passed {
+        if (is_recorded && !is_stale(repro, outcome))
+            || outcome.ending != Ending::Passed
+            || verify::is_experiment(repro)
+        {
             return Ok(reruns);
         }
         let longer = self.run_without_history(with_more_time(&repro.plan), None)?;

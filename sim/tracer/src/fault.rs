@@ -79,3 +79,9 @@ pub enum DamageAction {
     /// The file is removed.
     Delete,
 }
+
+impl SyscallFault {
+    /// A `Stall` with this id reports each matching syscall, up to the one at which it stalls.
+    #[doc(hidden)]
+    pub const LISTING_ID: u32 = u32::MAX;
+}

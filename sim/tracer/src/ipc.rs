@@ -727,6 +727,8 @@ pub struct Response {
     pub has_fault_had_effect: bool,
     /// The active faults that have had an effect.
     pub effective_faults: Vec<u32>,
+    /// The names of the syscalls that have matched the fault [`SyscallFault::LISTING_ID`].
+    pub listed_syscalls: Vec<String>,
     /// The details of the changes in `lost`, plus the unsynced writes that survived.
     pub losses: Losses,
     /// Whether the node has written to its disk. Always false if the disk cannot lose power.

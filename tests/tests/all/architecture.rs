@@ -13,15 +13,23 @@ const ALLOWED: [(&str, &[&str]); 11] = [
     ("squall-check", &["squall-checkers"]),
     ("squall-engine", &["squall-check"]),
     ("squall-config", &["squall-engine", "squall-check"]),
+    ("squall-experiments", &["squall-config", "squall-engine"]),
     ("squall-explore", &["squall-engine", "squall-check"]),
     ("squall-replay", &["squall-explore", "squall-engine", "squall-check"]),
     (
         "squall-cli",
-        &["squall-config", "squall-explore", "squall-replay", "squall-engine", "squall-check"],
+        &[
+            "squall-config",
+            "squall-experiments",
+            "squall-explore",
+            "squall-replay",
+            "squall-engine",
+            "squall-check",
+        ],
     ),
     ("squall", &["squall-explore", "squall-engine", "squall-check", "squall-cli (cli)"]),
     ("squall-tracer", &[]),
-    ("squall-programs", &["squall", "squall-config", "squall-tracer"]),
+    ("squall-programs", &["squall", "squall-config", "squall-experiments", "squall-tracer"]),
     ("squall-scenarios", &["squall-programs", "squall-protocols", "squall", "squall-cli"]),
 ];
 

@@ -54,6 +54,7 @@ pub(crate) fn format_observations(
         Item { is_routine: false, count: it.count, text }
     });
     let mut lines = format_tested(totals, paint);
+    lines.extend(format_comparison(totals, paint));
     lines.extend(format_requests(totals, has_clients, paint));
     lines.extend(format_availability(&totals.rows.requests, paint));
     lines.extend(format_stuck_links(totals, paint));
@@ -90,6 +91,22 @@ fn format_tested(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> 
         format_row("succeeded", &names, paint),
         format_row("read back", writes.as_slice(), paint),
         format_row("unreached", &unreached, paint),
+    ]
+    .concat()
+}
+
+/// Formats what comparisons with other runs or replicas have left out.
+fn format_comparison(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> {
+    let masked = Vec::from_iter(totals.rows.masked_fields.iter().map(|it| to_single_line(it)));
+    let comparison = totals.rows.comparison.clone().unwrap_or_default();
+    [
+        format_row("masked", &masked, paint),
+        format_row("excused", &comparison.excused, paint),
+        format_paragraph(
+            "vacuous",
+            &to_single_line(&comparison.vacuous.unwrap_or_default()),
+            paint,
+        ),
     ]
     .concat()
 }
@@ -288,6 +305,9 @@ pub(crate) fn with_observations(mut object: Value, totals: &ObservationTotals) -
     if !totals.rows.reached_services.is_empty() {
         let unreached = totals.rows.reached_services.iter().filter(|it| !it.1);
         object["unreached_services"] = unreached.map(|it| it.0.as_str()).collect();
+    }
+    if !totals.rows.masked_fields.is_empty() {
+        object["masked_fields"] = json!(totals.rows.masked_fields);
     }
     if let Some(count) = totals.rows.checked_writes {
         object["checked_writes"] = count.into();

@@ -24,6 +24,7 @@ use squall_engine::sim::{
 };
 use squall_engine::subject::Subject;
 use squall_explore::bound_chart::format_bound_chart;
+use squall_explore::comparison::{format_differences, format_steps};
 use squall_explore::repro::Origin;
 use squall_explore::shrink::SettingChange;
 use squall_explore::story::Story;
@@ -288,6 +289,12 @@ fn format_violation(
         message.push('.');
     }
     lines.extend(paint.wrap_message(&message, 2));
+    let comparison = input.run.report.outcome.stats.observations().comparison.unwrap_or_default();
+    for format in [format_steps, format_differences] {
+        let table = format(&comparison, paint.wrap_width() - 2);
+        lines.extend(table.first().map(|_| String::new()));
+        lines.extend(table.iter().map(|line| format!("  {line}")));
+    }
     lines
 }
 

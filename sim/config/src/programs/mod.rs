@@ -3,6 +3,7 @@
 
 mod code_points;
 mod commands;
+mod compare;
 pub mod environment;
 mod need;
 mod operations;
@@ -21,6 +22,7 @@ mod workload;
 pub use code_points::CodePoints;
 pub use commands::{Driver, FinalCheck, Restart, Setup, Start};
 pub use commands::{initial_nodes_of, kind_of, select_nodes};
+pub use compare::Compare;
 pub use need::{Need, Needs, declared_needs};
 pub use operations::{
     Argument, Declaration, Declarations, LOCATION_POINTER, declared_operations, select_result,
@@ -86,6 +88,9 @@ pub struct Config {
     /// How clients log in before they invoke `operations`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<Session>,
+    /// How `operations` are compared with sequential runs, and between replicas.
+    #[serde(skip_serializing_if = "is_default")]
+    pub compare: Compare,
     /// When the run's clock starts. With `ready`, the workload and the faults wait until all
     /// programs are ready and `setup` has run.
     #[serde(skip_serializing_if = "is_default")]

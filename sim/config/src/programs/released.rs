@@ -143,6 +143,7 @@ struct Carried {
     from_host: Vec<String>,
     protos: Vec<String>,
     session: Option<super::Session>,
+    compare: super::Compare,
 }
 
 impl Config {
@@ -153,6 +154,7 @@ impl Config {
             from_host: file.from_host,
             protos: file.protos,
             session: file.session,
+            compare: file.compare,
         };
         if carried != Carried::default() {
             let has = serde_json::to_string(&carried).expect("all keys are strings");
@@ -184,12 +186,14 @@ impl Config {
         let programs = self.programs.iter().map(|(kind, it)| (kind.clone(), it.clone().decode()));
         let mut needs = self.needs.clone();
         let carried = needs.remove(CARRIER).and_then(|it| serde_json::from_str(&it.has).ok());
-        let Carried { operations, from_host, protos, session } = carried.unwrap_or_default();
+        let Carried { operations, from_host, protos, session, compare } =
+            carried.unwrap_or_default();
         super::Config {
             operations,
             from_host,
             protos,
             session,
+            compare,
             api: Vec::new(),
             operations_from: None,
             needs,

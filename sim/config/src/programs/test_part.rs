@@ -21,6 +21,7 @@ impl Config {
             api: _,
             protos: _,
             session: _,
+            compare: _,
             setup: _,
             drivers: _,
             final_checks: _,

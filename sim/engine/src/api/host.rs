@@ -9,6 +9,8 @@ use crate::api::node::{Context, Node, Session};
 pub use crate::api::node_env::NodeEnv;
 use crate::api::processes::TryContext;
 use crate::api::protocol::{Boot, Protocol};
+#[doc(hidden)]
+pub use crate::api::script::{Script, ScriptContext};
 use crate::base::ids::{NodeId, Time};
 use crate::base::teardown::Teardown;
 use crate::base::units::Span;
@@ -156,6 +158,12 @@ pub trait Host<P: Protocol> {
         _: &HistoryOf<P>,
         _: TryContext,
     ) -> Option<(Time, <P::Model as Model>::Operation)> {
+        None
+    }
+
+    /// Returns the code that drives a run of real programs after its recovery checks.
+    #[doc(hidden)]
+    fn script(&self) -> Option<Script<<P::Model as Model>::Operation>> {
         None
     }
 

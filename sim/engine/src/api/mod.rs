@@ -20,5 +20,6 @@ pub(crate) mod node_env;
 #[doc(hidden)]
 pub mod processes;
 pub mod protocol;
+pub(crate) mod script;
 pub(crate) mod side_channel;
 mod witness_log;

@@ -239,6 +239,12 @@ warning_codes! {
     /// Writes of a derived operation cannot be read back even without faults, so faults that lose
     /// them go unnoticed. If the data is meant to be volatile, set `read_back = ""`.
     VolatileWrites = "volatile-writes", Warning;
+    /// After a fault, an experiment found part of the effect of an unacknowledged request, or a
+    /// change to another resource. If `checks.deny` names this code, that violates `workload`.
+    PartialEffect = "partial-effect", Warning;
+    /// In an experiment, a request had an effect although it was rejected. If `checks.deny` names
+    /// this code, that violates `workload`.
+    RejectedEffect = "rejected-effect", Warning;
 }
 
 impl Waiver {

@@ -49,12 +49,12 @@ pub use pending::PendingEntry;
 pub use send_log::SentMessage;
 pub use stats::{BoundKey, BoundSeries, CrashLosses, Crossing, MeasureKind, SeriesPoint};
 pub use stats::{
-    DerivedValue, KindStats, MeasureSeries, MeasureStats, PhaseStats, PhaseValue, SampleSummary,
-    Stats, Tally, TimeSeries, Totals,
+    Comparison, EndedProcess, ErrorCounts, Observations, ObservedFailure, Outage, RepeatedLine,
+    RouteAvailability, RouteStats, StuckLink, UnresolvedName,
 };
 pub use stats::{
-    EndedProcess, ErrorCounts, Observations, ObservedFailure, Outage, RepeatedLine,
-    RouteAvailability, RouteStats, StuckLink, UnresolvedName,
+    DerivedValue, KindStats, MeasureSeries, MeasureStats, PhaseStats, PhaseValue, SampleSummary,
+    Stats, Tally, TimeSeries, Totals,
 };
 
 #[doc(hidden)]

@@ -1,9 +1,11 @@
 //! What planning and shrinking need to know about the operations that a scenario declares.
 
 use super::RunOptions;
+use crate::config::plan::Plan;
 use crate::config::scenario::Document;
 use crate::config::scenario::ScenarioError;
 use crate::config::scenario::tables::Scenario;
+use crate::run::Outcome;
 use serde_json::Value;
 
 /// Interprets the operations that a protocol's configuration declares, if any.
@@ -29,6 +31,10 @@ pub trait DeclaredOperations {
     fn derive(&self, document: &Document, _: RunOptions<'_>) -> Result<Derivation, ScenarioError> {
         Err(document.error_at(&["config"], "this protocol has no API descriptions".to_string()))
     }
+
+    /// Calls `run` with every schedule of the requests in an experiment's plan, until it returns
+    /// `None`.
+    fn vary_experiment(&self, _: &Plan, _run: &mut dyn FnMut(Plan) -> Option<Outcome>) {}
 }
 
 /// The result of [`DeclaredOperations::derive`].

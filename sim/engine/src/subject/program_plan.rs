@@ -63,6 +63,8 @@ plan_keys! {
     /// Set if recovery is judged by tries that are compared with the control. Plans from before
     /// release 0.1.5 lack this key, and keep their rules.
     ComparesRecovery = "compares_recovery",
+    /// The requests that replace the workload, and are compared with sequential runs.
+    Experiment = "experiment",
     /// A [`DelayScript`].
     DelayScript = DelayScript::KEY,
 }

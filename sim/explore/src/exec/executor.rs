@@ -94,6 +94,10 @@ impl<'a> Executor<'a> {
         Executor { handles: handles.clone(), ..self }
     }
 
+    pub(crate) fn replace_handles(&mut self, handles: RunHandles) -> RunHandles {
+        std::mem::replace(&mut self.handles, handles)
+    }
+
     /// Returns the handles that every run gets.
     #[doc(hidden)]
     #[must_use]

@@ -4,6 +4,8 @@
 pub mod bound_chart;
 pub(crate) mod bounded;
 pub mod causal_history;
+#[doc(hidden)]
+pub mod comparison;
 pub mod coverage;
 pub(crate) mod crash_coverage;
 pub mod fingerprint;

@@ -123,6 +123,9 @@ impl ObservationTotals {
 
     fn merge_services(&mut self, more: &Observations) {
         self.rows.succeeded_operations.extend(more.succeeded_operations.iter().cloned());
+        self.rows.masked_fields.extend(more.masked_fields.iter().cloned());
+        let counts = self.rows.effective_experiments.into_iter().chain(more.effective_experiments);
+        self.rows.effective_experiments = counts.reduce(u64::saturating_add);
         let counts = self.rows.checked_writes.into_iter().chain(more.checked_writes);
         self.rows.checked_writes = counts.reduce(u64::saturating_add);
         self.is_truncated |= merge_rows(

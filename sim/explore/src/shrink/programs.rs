@@ -31,6 +31,10 @@ const CHUNKS_MAX: usize = 16;
 
 impl Shrinker<'_, '_> {
     pub(super) fn run_program_passes(&mut self) {
+        // An experiment has no faults or operations to remove.
+        if ProgramPlan(&self.best).has(PlanKey::Experiment) {
+            return;
+        }
         let effort = if self.has_declared_operations() { DECLARED_EFFORT } else { 1 };
         self.limits.runs = self.limits.runs.min(RUNS_MAX * u64::from(effort));
         if self.class == ViolationClass::Load {

@@ -15,7 +15,7 @@ use crate::{Executor, FinishedRun, Tally};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::scenario::protocol_info::ASSERTIONS;
-use squall_engine::subject::{PlanError, ProgramPlan, Subject};
+use squall_engine::subject::{PlanError, PlanKey, ProgramPlan, Subject};
 use squall_engine::trace::Reader;
 use std::fmt;
 use std::ops::Range;
@@ -320,7 +320,10 @@ impl SharedState<'_> {
             |plan| run_for_strategy(strategy, (task, plan), subject, self.host, watchdog, handles);
         let shares_boot = subject.starts_programs() && ProgramPlan(&plan).shares_boot();
         claim.shared_plan = shares_boot.then(|| plan.clone());
-        let (mut finished, states) = if shares_boot {
+        let (mut finished, states) = if ProgramPlan(&plan).has(PlanKey::Experiment) {
+            // Many experiments fail alike. Writing a group's trace repeats one from the start.
+            run(plan)?
+        } else if shares_boot {
             confirm_failure(handles, || run(plan.clone()))?
         } else {
             let _bypass = handles.bypass_cache();

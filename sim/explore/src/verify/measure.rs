@@ -83,7 +83,7 @@ pub fn measure(
     let has_programs = executor.subject().starts_programs();
     let least = if has_programs { 0 } else { BRIEF_COST };
     let budget = (run_cost.saturating_mul(earlier_runs) / 2).max(least);
-    if budget / run_cost < RUNS_MIN {
+    if budget / run_cost < RUNS_MIN || super::is_experiment(repro) {
         return;
     }
     let variants = Variants::new(executor.subject(), repro);
@@ -109,7 +109,8 @@ pub fn measure(
 /// Returns true if a repro has no failure rate, or the rate is based on too few failures.
 #[must_use]
 pub fn needs_measuring(repro: &StoredRepro) -> bool {
-    repro.variants.as_ref().is_none_or(|rate| rate.failing < USEFUL_FAILURES)
+    !super::is_experiment(repro)
+        && repro.variants.as_ref().is_none_or(|rate| rate.failing < USEFUL_FAILURES)
 }
 
 /// Gives each family an equal budget. Returns the family that failed most, or `None` if none did.
@@ -136,6 +137,13 @@ fn select_family(
 
 /// Looks for the recorded failure in a bounded number of variants, at least one of each family.
 pub(crate) fn recheck(executor: &mut Executor<'_>, repro: &StoredRepro) -> Recheck {
+    if super::is_experiment(repro) {
+        let result = super::experiment::verify(executor, repro, &mut |_| false);
+        let Ok(super::Verification { runs, passed, failure, .. }) = result else {
+            return Recheck::default();
+        };
+        return Recheck { runs, passed, failure: failure.map(|it| it.run), is_shrunk: false };
+    }
     let subject = executor.subject();
     let budget = if subject.starts_programs() { RECHECK_PROGRAMS_COST } else { BRIEF_COST };
     let variants = Variants::new(subject, repro);

@@ -4,9 +4,11 @@
 //! A time limit can end the sequence early, but the verdict is then never [`Verdict::Fixed`].
 
 mod exercised;
+mod experiment;
 mod measure;
 mod variants;
 
+pub(crate) use experiment::is_experiment;
 pub(crate) use measure::recheck;
 pub use measure::{Recheck, measure, needs_measuring};
 
@@ -92,6 +94,10 @@ impl Verification {
                 100.0 * f64::from(before.failing) / f64::from(before.runs),
                 100.0 * FailureRate::CONFIDENCE
             ),
+            (Verdict::Fixed, None) => {
+                format!("{none_fails}; they are all schedules of the experiment")
+            }
+            (Verdict::OutOfTime, None) => format!("{none_fails}, but time ran out"),
             (Verdict::StillFails, _) if *runs == 0 => format!("{failed} has the recorded failure"),
             (Verdict::StillFails, _) => format!("{failed} has the recorded failure ({runs} tried)"),
             (Verdict::FailsDifferently, _) => {
@@ -109,7 +115,7 @@ impl Verification {
                 before.required_passes(),
                 before.family
             ),
-            (Verdict::Unmeasured, _) | (_, None) => {
+            (Verdict::Unmeasured, _) => {
                 format!("{none_fails}, but the repro has no failure rate to compare that with")
             }
         }
@@ -127,6 +133,9 @@ pub fn verify(
     repro: &StoredRepro,
     stop: &mut dyn FnMut(u32) -> bool,
 ) -> Result<Verification, PlanError> {
+    if is_experiment(repro) {
+        return experiment::verify(executor, repro, stop);
+    }
     let variants = Variants::new(executor.subject(), repro);
     let mut state = Verifier::new(&variants, repro, affordable_rounds(executor, &variants));
     let run = executor.run_without_history(repro.plan.clone(), None)?;

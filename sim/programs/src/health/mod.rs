@@ -171,6 +171,10 @@ pub(crate) fn update_outcome(
     store_observations(run, &table, &external, &services, outcome);
     // Collect panics before the epilogue. A later panic is reported with the exit that it causes.
     let panics = run.health().panics.warnings(roster);
+    if run.is_experiment() {
+        outcome.oversights.extend(panics);
+        return Findings::default();
+    }
     let mut warnings = Vec::new();
     let (mut findings, unjudged) =
         Findings::collect(run, (plan, config), &table, &external, &timeline);
@@ -235,7 +239,8 @@ fn store_observations(
     let repeated_lines = run.health().repeats.list(roster);
     outcome.stats.set_client_errors(&run.health().client_errors);
     let templates = std::mem::take(&mut run.health().templates);
-    let read_backs = run.cluster().declared.as_ref().and_then(|it| it.count_read_backs());
+    let declared = if run.is_experiment() { None } else { run.cluster().declared.clone() };
+    let read_backs = declared.and_then(|it| it.count_read_backs());
     if let (Some((_, unread @ 1..)), Ending::Passed) = (read_backs, &outcome.ending) {
         let sentence = format!("{unread} writes were not read back: nodes were not up at the end");
         outcome.oversights.push(Moment::START.warning(

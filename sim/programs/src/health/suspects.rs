@@ -61,6 +61,7 @@ pub(crate) struct Findings {
     /// See [`DeclaredWorkload::list_rejections`].
     rejections: VecMap<String, (VecSet<u16>, Option<u16>)>,
     pub(crate) links: Links,
+    pub(crate) trial: Option<squall_experiments::Trial>,
     pub(crate) read_back_end: Time,
     /// The JSON pointers that matched no successful response, each with its error message.
     pub(crate) unmatched_pointers: Vec<(String, String)>,

@@ -9,6 +9,7 @@ pub(crate) mod dumps;
 mod epilogue;
 mod faults;
 mod frames;
+mod interceptor;
 mod interleaving;
 mod local_faults;
 mod machine;
@@ -36,7 +37,7 @@ use crate::config::Shutdown;
 use crate::process::Timer;
 use squall::engine::crash_points::CrashStates;
 use squall::engine::effect::StagedEffects;
-use squall::engine::host::{Host, HostError, Input, MessageOf, NodeEnv};
+use squall::engine::host::{Host, HostError, Input, MessageOf, NodeEnv, Script};
 use squall::engine::machine::{MachineClock, MachineInput, MachineOutput};
 use squall::engine::processes::TryContext;
 use squall::prelude::*;
@@ -149,7 +150,9 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
     }
 
     fn judges_recovery(&self) -> bool {
-        self.run.compares_recovery && P::declared_workload(&self.shared).is_some()
+        self.run.compares_recovery
+            && !self.run.is_experiment()
+            && P::declared_workload(&self.shared).is_some()
     }
 
     fn next_try(
@@ -158,6 +161,11 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
         context: TryContext,
     ) -> Option<(Time, OperationOf<P>)> {
         P::next_try(&self.shared, history, context)
+    }
+
+    fn script(&self) -> Option<Script<OperationOf<P>>> {
+        self.run.task.as_ref()?;
+        P::script(&self.shared, self.run.clone())
     }
 
     fn last_error(&self) -> Option<String> {

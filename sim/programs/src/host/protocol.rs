@@ -5,7 +5,7 @@ use crate::config::Config;
 use crate::process::{Process, StdoutUse, Timer};
 use crate::validate::InvalidSetting;
 use crate::workloads::DeclaredWorkload;
-use squall::engine::host::MessageOf;
+use squall::engine::host::{MessageOf, Script};
 use squall::engine::plan::Plan;
 use squall::engine::processes::TryContext;
 use squall::engine::scenario::schema::TableDoc;
@@ -101,6 +101,11 @@ pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
         _: &HistoryOf<Self>,
         _: TryContext,
     ) -> Option<(Time, OperationOf<Self>)> {
+        None
+    }
+
+    /// Returns the script that performs the task of `run`.
+    fn script(_: &Self::Shared, _run: Rc<Run>) -> Option<Script<OperationOf<Self>>> {
         None
     }
 

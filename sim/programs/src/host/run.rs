@@ -3,6 +3,7 @@
 use super::branch::CommandTap;
 use super::containers::Containers;
 use super::frames::innermost_function;
+use super::interceptor::Interceptor;
 use super::interleaving::Interleaving;
 use super::settings::{TracerOptions, has_disk_faults, tracer_settings};
 use super::tracers::{LeasedTracer, snapshot_memory};
@@ -28,6 +29,7 @@ use squall::engine::sim::{CrashLosses, ProtocolWarning};
 use squall::engine::subject::PlanError;
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
+use squall_experiments::{Task, Trial};
 use squall_tracer::ipc::ClientEvent;
 use squall_tracer::ipc::{
     CoreSettings, Crash, DumpRequest, ExitStatus, JobId, NodeDump, Packet, Request, Response,
@@ -76,6 +78,10 @@ pub(crate) struct Run {
     pub(crate) response_limits: Option<ResponseLimits>,
     /// The kind of node and the port to which built-in clients connect.
     client_target: Option<(String, u16)>,
+    /// The experiment or the comparison of replicas that follows the workload, and its result.
+    pub(crate) task: Option<Task>,
+    pub(crate) trial: Cell<Option<Trial>>,
+    pub(crate) interceptor: RefCell<Interceptor>,
     health: RefCell<Health>,
     external: RefCell<ExternalClient>,
     interleaving: RefCell<Interleaving>,
@@ -166,6 +172,9 @@ impl Run {
             measures_fault_time: plan.checks.wait_for_ready == Some(true),
             allows_exits: plan.checks.allow.contains(&Waiver::UnexpectedExit),
             client_target: client_target(plan, config),
+            task: None,
+            trial: Cell::default(),
+            interceptor: RefCell::default(),
             health: RefCell::new(Health::new(config, &roster)),
             external: RefCell::new(ExternalClient::new(plan, config, &roster)),
             compares_recovery: options.compares_recovery,
@@ -212,6 +221,10 @@ impl Run {
                 self.machine(node).defer_inputs(vec![squall_tracer::ipc::Input::SyncDisk]);
             }
         }
+    }
+
+    pub(crate) fn is_experiment(&self) -> bool {
+        self.task.as_ref().is_some_and(|task| task.experiment.is_some())
     }
 
     pub(crate) fn machine(&self, node: NodeId) -> RefMut<'_, Machine> {

@@ -52,6 +52,12 @@ impl Labels {
         }
     }
 
+    /// Like [`Labels::describe`] in output for people, whether or not the run is being recorded.
+    pub(crate) fn describe_decoded(&self, index: usize, packet: &Packet) -> String {
+        let label = self.0.iter().find(|(labelled, _)| *labelled == index);
+        label.map_or_else(|| super::describe(packet.payload()), |it| it.1.text.to_string())
+    }
+
     /// Classifies the payload of the message's packet at `index`.
     pub(crate) fn class(&self, index: usize, packet: &Packet) -> EventClass {
         match self.0.iter().find(|(labelled, _)| *labelled == index) {

@@ -84,7 +84,14 @@ impl Message {
         matches!(self, Message::Said(Said(Content::Segments(..))) | Message::Packet(_))
     }
 
-    pub(super) fn packets(&self) -> &[Packet] {
+    /// Returns the first TCP segment that has data, and its description.
+    pub(crate) fn first_payload(&self) -> Option<(&Packet, String)> {
+        let Message::Said(Said(Content::Segments(packets, labels))) = self else { return None };
+        let (index, packet) = packets.iter().enumerate().find(|it| !it.1.payload().is_empty())?;
+        Some((packet, labels.describe_decoded(index, packet)))
+    }
+
+    pub(crate) fn packets(&self) -> &[Packet] {
         match self {
             Message::Said(Said(Content::Segments(packets, _)))
             | Message::Packet(Bytes(packets)) => packets,

@@ -22,6 +22,7 @@ use crate::validate::{self, InvalidSetting};
 use crate::workloads::{self, DeclaredWorkload, Generator};
 use crate::{assertions, role_names};
 use responses::ClientErrors;
+use squall::engine::host::Script;
 use squall::engine::plan::Plan;
 use squall::engine::processes::{Processes, TryContext};
 use squall::engine::scenario::schema::{TableDoc, config_key_docs};
@@ -169,6 +170,10 @@ pub(crate) trait ServerProtocol: Protocol<Node = Program, Config = Config> {
         None
     }
 
+    fn declared_script(_: &Shared, _: Rc<Run>) -> Option<Script<OperationOf<Self>>> {
+        None
+    }
+
     fn with_history_checks(properties: Properties<Self>, _: Rc<Shared>) -> Properties<Self> {
         properties
     }
@@ -221,6 +226,7 @@ impl<P: ServerProtocol> ProgramProtocol for P {
 
     fn nested_tables() -> Vec<(&'static str, TableDoc)> {
         vec![
+            ("compare", config_key_docs::<config::Compare>()),
             ("needs.NAME", config_key_docs::<crate::Need>()),
             ("operations.NAME", config_key_docs::<config::Declaration>()),
             ("programs.KIND", config_key_docs::<config::Program>()),
@@ -345,6 +351,10 @@ impl<P: ServerProtocol> ProgramProtocol for P {
         context: TryContext,
     ) -> Option<(Time, OperationOf<P>)> {
         P::next_declared_try(shared, history, context)
+    }
+
+    fn script(shared: &Shared, run: Rc<Run>) -> Option<Script<OperationOf<P>>> {
+        P::declared_script(shared, run)
     }
 
     fn take_last_error(shared: &Shared) -> Option<String> {

@@ -70,7 +70,14 @@ impl Program {
         self.process.is_starting()
     }
 
-    fn run(&mut self, cx: &mut Context<'_, Self>, inputs: Vec<Input>) {
+    fn run(&mut self, cx: &mut Context<'_, Self>, mut inputs: Vec<Input>) {
+        let (run, id) = (self.process.run.clone(), self.process.id);
+        let mut interceptor = run.interceptor.borrow_mut();
+        for (to, message) in
+            interceptor.begin_step((id, &self.process.name), self.process.job(), &mut inputs)
+        {
+            cx.send(to, message);
+        }
         let Some((mut response, mut lines)) = self.process.run(cx, inputs) else { return };
         if let ClientTransport::Lines(requests) = &mut self.clients {
             requests.deliver_responses(cx, &mut lines, &mut self.process, &self.shared);
@@ -84,7 +91,11 @@ impl Program {
             packets.hash(&mut self.sent);
             let labels = self.streams.label(&packets);
             if let Some(to) = self.process.run.destination(&packets) {
-                cx.send(to, Message::from_packets(packets, labels));
+                let message = Message::from_packets(packets, labels);
+                match interceptor.filter((id, to), message, &self.connections, &run.roster) {
+                    Some(message) => cx.send(to, message),
+                    None => cx.note("the experiment holds its packets"),
+                }
             } else if let Some(address) = packets.first().map(|it| *it.destination().ip())
                 && let Some(owner) = self.process.run.participant_at(address)
             {
@@ -100,6 +111,8 @@ impl Program {
                 connections.on_event(cx, event, &mut self.process, &self.shared);
             }
         }
+        interceptor
+            .end_step((id, &self.process.name), std::mem::take(&mut response.listed_syscalls));
         self.process.finish(cx, &response, &lines);
     }
 
@@ -156,6 +169,11 @@ impl Program {
             Attempt::Refuse => return respond::<WorkloadModel>(cx, request, Outcome::Refused),
             Attempt::Wait => return,
         };
+        self.process
+            .run
+            .interceptor
+            .borrow_mut()
+            .on_request(request.process.client - 1, &self.process.name);
         let inputs = match &mut self.clients {
             ClientTransport::BuiltIn(connections) => {
                 let bytes = match declared.encode(connections.client, request, &args) {

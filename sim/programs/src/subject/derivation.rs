@@ -85,7 +85,8 @@ pub(super) fn require_derived(document: &Document) -> Result<(), ScenarioError> 
 /// Returns a plan that only starts the programs and runs their setup.
 fn plan_boot(document: &Document) -> Result<Plan, ScenarioError> {
     let mut document = document.clone();
-    for key in ["api", "operations", "operations_from", "protos", "session", "workload"] {
+    for key in ["api", "compare", "operations", "operations_from", "protos", "session", "workload"]
+    {
         document.set(&format!("config.{key}=''"))?;
         document = document.split_config_key(key).map_or(document.clone(), |it| it.1);
     }
@@ -118,8 +119,7 @@ fn boot<T>(
     outer: &RunOptions<'_>,
     work: &mut dyn FnMut(Epilogue<'_>) -> T,
 ) -> Result<T, PlanError> {
-    let mut options = RunOptions::default().with_tracker(outer.tracker.clone());
-    options.handles.clone_from(&outer.handles);
+    let mut options = super::inherit_options(outer);
     let StartedRun { plan, config, run, .. } =
         start_run::<Programs>(plan, &OutputPaths::default(), Purpose::Control(&[]), &mut options)?;
     let host = ProgramHost::<Programs>::new(run.clone(), Programs::shared_state(&plan, &config));

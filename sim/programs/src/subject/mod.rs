@@ -1,6 +1,7 @@
 //! The [`Subject`] through which the command line plans and runs a protocol of real programs.
 
 mod checksums;
+mod comparison;
 mod control;
 pub(crate) mod derivation;
 mod detectors;
@@ -33,6 +34,7 @@ use squall::engine::subject::{
     RunOptions, RunOutput, Subject,
 };
 use squall::prelude::*;
+use squall_experiments::learn_replica_fields;
 use squall_tracer::ipc::CoreSettings;
 use std::path::Path;
 use std::rc::Rc;
@@ -44,8 +46,9 @@ const STARTUP_EVENTS: u64 = 400;
 /// is simulated in Rust.
 const EVENT_COST: u64 = 25;
 /// The keys of `[config]` that apply to the whole run. A restart fault cannot override them.
-const RUN_KEYS: [&str; 13] = [
+const RUN_KEYS: [&str; 14] = [
     "api",
+    "compare",
     "protos",
     "session",
     "from_host",
@@ -120,6 +123,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             return subject.check(name, plan);
         }
         let _files = project::enter(&plan.config).map_err(|error| plan_error(name, error.0))?;
+        comparison::validate(plan).map_err(|error| plan_error(name, error))?;
         let (plan, config) = parse_plan::<P>(name, plan)?;
         self.0.check(name, &plan)?;
         needs::validate(&declared_needs(&plan.config), &plan.config)
@@ -151,20 +155,19 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         self.0.shrinkable_keys()
     }
 
-    fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
+    fn run_with(&self, plan: &Plan, mut options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
         if let Some(subject) = workload_subject::<P>(plan) {
             return subject.run_with(plan, options);
         }
         let _files = project::enter(&plan.config)?;
-        let (tracker, handles) = (options.tracker.clone(), options.handles.clone());
-        let (mut output, findings, assertions) = self.run_once(plan, options, Purpose::Verdict)?;
-        let outcome = &mut output.report.outcome;
-        let judged = control::judge(plan, findings, outcome, &|control, rounds| {
-            let mut options = RunOptions::default();
-            options.tracker.clone_from(&tracker);
-            options.handles.clone_from(&handles);
-            Ok(self.run_once(control, options, Purpose::Control(rounds))?.1)
-        });
+        comparison::share_boot(plan, &mut options);
+        let inherited = inherit_options(&options);
+        let (mut output, mut findings, assertions) =
+            self.run_once(plan, options, Purpose::Verdict)?;
+        let (outcome, trial) = (&mut output.report.outcome, findings.trial.take());
+        let run = |plan: &Plan, rounds: &[_]| run_control::<P>(plan, rounds, &inherited);
+        let judged = control::judge(plan, findings, outcome, &run)
+            .and_then(|()| comparison::judge(plan, trial, outcome, &|it| Ok(run(it, &[])?.trial)));
         judged.or_else(|error| assertions.failed.absorb_error(error, outcome))?;
         assertions.failed.conclude(outcome);
         plan.checks.remove_allowed(&mut outcome.oversights);
@@ -323,7 +326,9 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
             outcome.stats.set_crash_losses(losses);
         }
         outcome.reproducible = run.is_repeatable();
-        let findings = health::update_outcome(&run, &plan, &programs, tracker.as_deref(), outcome);
+        let mut findings =
+            health::update_outcome(&run, &plan, &programs, tracker.as_deref(), outcome);
+        findings.trial = run.trial.take();
         if let Some(error) = run.error() {
             run.assertions.failed.absorb_error(error, outcome)?;
             return Ok((output, health::Findings::default(), run.assertions.clone()));
@@ -339,6 +344,22 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
         output.core_notes = dumps::report_crash(&run, outcome);
         Ok((output, findings, run.assertions.clone()))
     }
+}
+
+/// Returns the options for a further run that a run needs for its verdict.
+fn inherit_options(outer: &RunOptions<'_>) -> RunOptions<'static> {
+    let mut options = RunOptions::default().with_tracker(outer.tracker.clone());
+    options.handles.clone_from(&outer.handles);
+    options
+}
+
+fn run_control<P: ProgramProtocol>(
+    plan: &Plan,
+    rounds: &[(String, Time)],
+    outer: &RunOptions<'_>,
+) -> Result<health::Findings, PlanError> {
+    let subject = ProgramSubject::<P>(ProtocolSubject::new());
+    Ok(subject.run_once(plan, inherit_options(outer), Purpose::Control(rounds))?.1)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -382,8 +403,13 @@ fn start_run<P: ProgramProtocol>(
     moving::check_architecture(plan)?;
     require_installed(check_needs(plan))?;
     let boot_seed = squall::engine::subject::ProgramPlan(plan).boot_seed(plan.seed);
+    let replica_fields = match purpose {
+        Purpose::Control(_) => None,
+        _ => learn_replica_fields(plan, &|it| Ok(run_control::<P>(it, &[], options)?.trial))?,
+    };
     let SplitPlan {
         mut plan,
+        experiment,
         spares_load,
         mut tracing,
         delay_script,
@@ -407,7 +433,9 @@ fn start_run<P: ProgramProtocol>(
         cores
     });
     debug_assert!(purpose != Purpose::Dump || cores.is_some(), "a dump needs a directory");
-    let run = Rc::new(Run::start(&plan, &programs, tracing, cores, P::STDOUT, &options.handles)?);
+    let mut run = Run::start(&plan, &programs, tracing, cores, P::STDOUT, &options.handles)?;
+    run.task = comparison::create_task(&plan, &programs, experiment, replica_fields);
+    let run = Rc::new(run);
     run.interleaving().script = delay_script;
     test_templates::validate(&test_commands, &run.roster).map_err(PlanError)?;
     run.cluster().add_test_commands(&test_commands, plan.seed, &run.roster);
@@ -425,6 +453,9 @@ fn start_run<P: ProgramProtocol>(
     }
     if spares_load && run.has_prelude {
         load_generators::spare_observed(&mut plan, &programs, &run);
+    }
+    if run.is_experiment() {
+        run.external().finish(&run);
     }
     run.cluster().begin_run();
     Ok(StartedRun { plan, config, programs, run })

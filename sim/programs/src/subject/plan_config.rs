@@ -30,6 +30,7 @@ pub(super) struct SplitPlan {
     pub(super) delay_script: Option<DelayScript>,
     pub(super) test_commands: Vec<TestCommand>,
     pub(super) spares_load: bool,
+    pub(super) experiment: Option<squall_experiments::Experiment>,
 }
 
 impl SplitPlan {
@@ -54,6 +55,7 @@ impl SplitPlan {
         };
         let delay_script = take_key(&mut plan.config, PlanKey::DelayScript)?;
         let test_commands = take_key(&mut plan.config, PlanKey::TestCommands)?;
+        let experiment = take_key(&mut plan.config, PlanKey::Experiment)?;
         let spares_load = take_key(&mut plan.config, PlanKey::SparesLoad)?;
         // Expand `{needs.NAME}` only now. Stored plans keep the placeholders, so that they run
         // wherever the software is installed.
@@ -65,6 +67,7 @@ impl SplitPlan {
         }
         Ok(SplitPlan {
             spares_load,
+            experiment,
             plan,
             checksums,
             has_durable_start,

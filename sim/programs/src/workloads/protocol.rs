@@ -4,12 +4,14 @@
 use super::judge;
 use super::model::{Operation, WorkloadModel};
 use crate::config::released::Config;
+use crate::host::Run;
 use crate::process::Timer;
 use crate::role_names::intern;
 use crate::server::{
     Message, Program, Programs, ServerProtocol, Shared, declared_properties, target_node,
 };
 use crate::subject::ProgramSubject;
+use squall::engine::host::Script;
 use squall::engine::processes::{Processes, TryContext};
 use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
@@ -49,8 +51,11 @@ impl Protocol for Workloads {
         request: Request<WorkloadModel>,
         cluster: &Cluster<'_>,
     ) -> (NodeId, Message) {
-        let kind = request.operation().call().and_then(|call| call.server.as_deref());
-        let to = target_node(config, kind, request.process.client, cluster);
+        let call = request.operation().call();
+        let kind = call.and_then(|call| call.server.as_deref()).or(config.target_kind());
+        let replica = call.and_then(|call| cluster.members(kind?).get(call.replica?).copied());
+        let to =
+            replica.unwrap_or_else(|| target_node(config, kind, request.process.client, cluster));
         (to, Message::from_workload_request(request))
     }
 
@@ -109,6 +114,11 @@ impl ServerProtocol for Workloads {
     ) -> Option<(Time, Operation)> {
         let (at, call) = shared.declared.as_ref()?.next_try(history, context)?;
         Some((at, call.into()))
+    }
+
+    fn declared_script(shared: &Shared, run: Rc<Run>) -> Option<Script<Operation>> {
+        let declared = shared.declared.clone()?;
+        Some(Box::new(move |cx| declared.run_script(&run, cx)))
     }
 
     fn with_history_checks(

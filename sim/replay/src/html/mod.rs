@@ -66,6 +66,7 @@ pub fn render_html(
     }
     page += &format!("{}</header>\n<main>\n", render_verdict(recording));
     page += &bound::render_bound_section(recording);
+    observations::push_comparison(&mut page, &recording.outcome.stats.observations());
     push_section(&mut page, "Story", &render_story_table(recording, &story_events, findings));
     push_section(&mut page, "Space-time", &render_space_time(recording, &events, view.cursor));
     if let Some(findings) = findings {

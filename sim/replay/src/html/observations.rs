@@ -61,6 +61,33 @@ pub(super) fn push_sections(page: &mut String, observations: &Observations) {
     push("Failures", &["property", "message", "allowed"], failures.collect());
 }
 
+/// Adds the requests of an experiment in columns, the fields that differ, and the masked ones.
+pub(super) fn push_comparison(page: &mut String, observations: &Observations) {
+    let Some(comparison) = &observations.comparison else { return };
+    let mut push = |name: &str, headings: Vec<&str>, rows: Vec<Row>| {
+        if !rows.is_empty() {
+            let headings = text_row(&headings).cells;
+            let headings = Vec::from_iter(headings.iter().map(String::as_str));
+            push_section(page, name, &render_table(&headings, &rows));
+        }
+    };
+    let (count, [own, other]) = (comparison.requests.len(), &comparison.sides);
+    let steps = comparison.steps.iter().map(|(request, text)| {
+        let cells = (0..=count).map(|it| if it == request.unwrap_or(count) { text } else { "" });
+        text_row(&Vec::from_iter(cells))
+    });
+    let requests = comparison.requests.iter().map(String::as_str);
+    push("Experiment", requests.chain(["either"]).collect(), steps.collect());
+    let fields =
+        comparison.differences.iter().map(|it| text_row(&it.each_ref().map(String::as_str)));
+    push("Differences", vec!["field", own, other], fields.collect());
+    push(
+        "Masked fields",
+        Vec::new(),
+        observations.masked_fields.iter().map(|it| text_row(&[it])).collect(),
+    );
+}
+
 fn availability_row(stats: &RouteStats) -> Option<Row> {
     let route = stats.availability.as_ref()?;
     let outage = route.longest_outage.as_ref();

@@ -142,6 +142,9 @@ impl Node {
                 continue;
             }
             self.faults[index].count += 1;
+            if id == SyscallFault::LISTING_ID {
+                self.response.listed_syscalls.push(table::name(call.number).to_string());
+            }
             if self.faults[index].count <= skip.into() {
                 continue;
             }

@@ -17,7 +17,7 @@ pub(crate) struct SweepArgs {
     #[arg(value_name = "NAME|GLOB|FILE", required = true)]
     pub(super) scenarios: Vec<String>,
     /// The seeds to run: 100 means 0..100, and 5..=9 includes 9; by default 0..1000, or unlimited
-    /// with --for, or only seed 0 with --strategy exhaustive.
+    /// with --for, or only seed 0 with --strategy exhaustive or pairs.
     #[arg(long, value_name = "N|A..B|A..=B", allow_hyphen_values = true)]
     #[arg(help_heading = heading::SELECTION)]
     pub(super) seeds: Option<String>,
@@ -94,6 +94,7 @@ pub(crate) struct SweepArgs {
 pub(super) enum SweepStrategy {
     Random(StrategyKind),
     Exhaustive,
+    Pairs,
 }
 
 impl SweepStrategy {
@@ -101,19 +102,21 @@ impl SweepStrategy {
         match self {
             SweepStrategy::Random(kind) => kind.name(),
             SweepStrategy::Exhaustive => "exhaustive",
+            SweepStrategy::Pairs => "pairs",
         }
     }
 }
 
 impl ValueEnum for SweepStrategy {
     fn value_variants<'a>() -> &'a [SweepStrategy] {
-        const ALL: [SweepStrategy; StrategyKind::ALL.len() + 1] = {
-            let mut all = [SweepStrategy::Exhaustive; StrategyKind::ALL.len() + 1];
+        const ALL: [SweepStrategy; StrategyKind::ALL.len() + 2] = {
+            let mut all = [SweepStrategy::Exhaustive; StrategyKind::ALL.len() + 2];
             let mut index = 0;
             while index < StrategyKind::ALL.len() {
                 all[index] = SweepStrategy::Random(StrategyKind::ALL[index]);
                 index += 1;
             }
+            all[index + 1] = SweepStrategy::Pairs;
             all
         };
         &ALL
@@ -155,6 +158,7 @@ Strategies:
   guided      more frequent faults, aimed at marks, role changes and messages
   portfolio   mostly guided, and some of each other strategy; the best choice for Rust protocols
   exhaustive  every run within --bound deviations of each seed's run
+  pairs       requests that race or meet a fault, compared with the program's sequential runs
 
 Runs that violate the same property for the same reason form a group. When all runs have ended, the
 three shortest of each group are shrunk. Runs that turn out to have different causes are split into

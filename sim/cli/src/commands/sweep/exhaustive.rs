@@ -16,13 +16,16 @@ pub(super) fn parse_bound(options: &SweepArgs) -> Result<Option<u32>, CliError> 
         return Ok(options.bound.or(Some(1)));
     }
     let message = match (options.strategy, options.bound) {
-        (SweepStrategy::Exhaustive, Some(_)) | (SweepStrategy::Random(_), None) => {
+        (SweepStrategy::Exhaustive, Some(_))
+        | (SweepStrategy::Random(_) | SweepStrategy::Pairs, None) => {
             return Ok(options.bound);
         }
         (SweepStrategy::Exhaustive, None) => {
             "--strategy exhaustive needs --bound, such as --bound 2"
         }
-        (SweepStrategy::Random(_), Some(_)) => "--bound needs --strategy exhaustive",
+        (SweepStrategy::Random(_) | SweepStrategy::Pairs, Some(_)) => {
+            "--bound needs --strategy exhaustive"
+        }
     };
     Err(CliError::Usage(message.to_string()))
 }

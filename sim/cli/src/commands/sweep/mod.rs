@@ -11,6 +11,7 @@ mod junit;
 mod measuring;
 mod merge;
 mod output;
+mod pairs;
 mod progress;
 mod recheck;
 mod report;
@@ -77,17 +78,24 @@ pub(crate) fn sweep(
     let settings = SweepSettings::new(options)?;
     let (sets, stop_after) = (options.settings(), options.stop_after);
     let chosen = select_runnable_scenarios(catalogue, &options.scenarios, &sets, console)?;
-    let variants = build_variants(chosen, options.grid)?;
+    let mut variants = build_variants(chosen, options.grid)?;
+    let pairs = pairs::Pairs::new(options, &settings, &mut variants)?;
     let shard = shard::resolve_shard(options.shard.as_deref(), console.environment)?;
     let known = read_known_failures(options)?;
     let dir = OutputDir::open(Path::new(&options.out))?;
     let leftovers = dir.recover()?;
     let search_options = exhaustive::parse_options(options, &settings, &variants)?;
-    let space = RunSpace { lanes: variants.len(), seeds: settings.seeds.clone(), shard };
+    let seeds = if pairs.is_some() { 0..=u64::MAX } else { settings.seeds.clone() };
+    let space = RunSpace { lanes: variants.len(), seeds, shard };
     let (jobs, findings) = (settings.jobs, Findings::with_baseline(known.clone()));
     let host = SweepHost::new(&dir, &settings, console);
-    let search =
-        Search::new(search_options, options, &settings, (&variants, shard), &host, console)?;
+    // `search` lives to the end, so that the reruns of experiments find their references cached.
+    let mut search = match pairs {
+        Some(pairs) => Search::Pairs(pairs.into(), options.json),
+        None => {
+            Search::new(search_options, options, &settings, (&variants, shard), &host, console)?
+        }
+    };
     // Restart the deadline, so that estimating an exhaustive search does not use up `--for`.
     let host = SweepHost::new(&dir, &settings, console);
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
@@ -100,7 +108,7 @@ pub(crate) fn sweep(
     let store = store.map_err(CliError::Usage)?;
     let storing = SweepHost { failures: Some((&store, &sweep)), ..host };
     let (progress, points, coverage) =
-        run_with_progress(&sweep, search, &storing, &summary_builder, &settings, console)?;
+        run_with_progress(&sweep, &mut search, &storing, &summary_builder, &settings, console)?;
 
     let state = if (host.interrupted)() { SweepStatus::Interrupted } else { SweepStatus::Finished };
     let finalizer = Finalizer { catalogue, host: &host, jobs, mode: settings.shrink_mode(shard) };
@@ -163,7 +171,12 @@ fn build_strategy<'a>(
 /// How a sweep chooses its runs.
 enum Search<'a> {
     Planned(Box<dyn Strategy + 'a>),
-    Exhaustive { options: ExhaustiveOptions, estimate: Option<u64> },
+    /// The flag is that of `--json`.
+    Pairs(Box<pairs::Pairs>, bool),
+    Exhaustive {
+        options: ExhaustiveOptions,
+        estimate: Option<u64>,
+    },
 }
 
 impl<'a> Search<'a> {
@@ -180,7 +193,7 @@ impl<'a> Search<'a> {
             (None, SweepStrategy::Random(kind)) => {
                 build_strategy(kind, runs.0, console).map(Search::Planned)
             }
-            (None, SweepStrategy::Exhaustive) => unreachable!("an exhaustive search has a bound"),
+            (None, _) => unreachable!("an exhaustive search has a bound, and pairs are planned"),
         }
     }
 
@@ -221,7 +234,7 @@ fn sweep_params(options: &SweepArgs, settings: &SweepSettings) -> SweepParams {
 /// coverage files. Returns the progress, the results of `--crash-points` and the code coverage.
 fn run_with_progress(
     sweep: &Sweep<'_>,
-    search: Search<'_>,
+    search: &mut Search<'_>,
     host: &SweepHost<'_>,
     summary_builder: &output::SummaryBuilder<'_>,
     settings: &SweepSettings,
@@ -247,7 +260,7 @@ fn run_with_progress(
     save_summary(&Progress::initial(sweep))?;
     let runs = match search {
         Search::Planned(_) => Some(sweep.space.run_count()).filter(|runs| *runs < u64::MAX),
-        Search::Exhaustive { .. } => None,
+        Search::Exhaustive { .. } | Search::Pairs(..) => None,
     };
     let mut reporter = ProgressReporter::new(console, runs, settings.time_limit);
     let mut last_saved = (console.clock)();
@@ -267,15 +280,21 @@ fn run_with_progress(
         }
     };
     let progress = match search {
-        Search::Planned(mut strategy) => {
-            run_all(sweep, &mut *strategy, host, &mut on_progress).map(|done| (done, Vec::new()))
+        Search::Pairs(pairs, _) => {
+            run_all(sweep, &mut **pairs, host, &mut on_progress).map(|done| (done, Vec::new()))
+        }
+        Search::Planned(strategy) => {
+            run_all(sweep, &mut **strategy, host, &mut on_progress).map(|done| (done, Vec::new()))
         }
         Search::Exhaustive { options, .. } => {
-            search_exhaustively(sweep, settings.seeds.clone(), &options, host, &mut on_progress)
+            search_exhaustively(sweep, settings.seeds.clone(), options, host, &mut on_progress)
         }
     };
     reporter.finish();
     let (progress, points) = progress?;
+    if let Search::Pairs(pairs, as_json) = search {
+        pairs.print_summary(*as_json, console)?;
+    }
     if let Some(note) = boots.describe() {
         console.eprint_line(&format!("squall: {note}"));
     }
@@ -305,9 +324,10 @@ impl SweepSettings {
             .map(|text| inputs::parse_duration("--for", text))
             .transpose()?;
         let bound = exhaustive::parse_bound(options)?;
+        let is_pairs = options.strategy == SweepStrategy::Pairs;
         let seeds = match &options.seeds {
             Some(text) => inputs::parse_seed_range(text)?,
-            None if bound.is_some() => 0..=0,
+            None if bound.is_some() || is_pairs => 0..=0,
             None if time_limit.is_some() => 0..=u64::MAX,
             None => DEFAULT_SEEDS,
         };
@@ -315,6 +335,8 @@ impl SweepSettings {
         let is_bounded = options.seeds.is_some() || time_limit.is_none() || bound.is_some();
         let handler_timeout = options.limit.parse_handler_timeout()?;
         let shrink_limit = options.shrinking.time_limit()?;
+        // An experiment is as small as it can be.
+        let shrink_limit = if is_pairs { None } else { shrink_limit };
         Ok(SweepSettings {
             seeds,
             bound,
@@ -365,6 +387,7 @@ fn print_heading(
     let (first, last) = (settings.seeds.start(), settings.seeds.end());
     let seeds = match settings.is_bounded {
         _ if options.crash_points.is_some() => format!("seed {first}, every crash point"),
+        _ if options.strategy == SweepStrategy::Pairs => format!("seed {first}, experiments"),
         _ if settings.bound.is_some() && first == last => format!("seed {first}"),
         true => format!("seeds {first} to {last}"),
         false => format!("seeds from {first}"),

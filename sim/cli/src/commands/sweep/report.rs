@@ -1,5 +1,6 @@
 //! Prints the final report of a sweep, as text or JSON.
 
+use super::args::SweepStrategy;
 use super::code_coverage::CoverageSummary;
 use super::exhaustive;
 use super::output::{
@@ -375,8 +376,13 @@ fn format_next_commands(
         lines.push(line("watch", &format!("{program} replay {file}{flags}")));
         // A run without a verdict has no violation to shrink or explain.
         if !matches!(first.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps) {
-            let (name, verb) =
-                if first.shrunk.is_some() { ("why", "explain") } else { ("smaller", "shrink") };
+            let (name, verb) = if summary.swept.strategy == SweepStrategy::Pairs.name() {
+                ("fixed?", "verify")
+            } else if first.shrunk.is_some() {
+                ("why", "explain")
+            } else {
+                ("smaller", "shrink")
+            };
             lines.push(line(name, &format!("{program} {verb} {file}{flags}")));
         }
         let dir = shell_quote_path(options.out);

@@ -362,7 +362,7 @@ impl Core {
     }
 
     /// Records the kind of the most recently invoked operation and counts it in the statistics.
-    pub(super) fn count_call(&mut self, kind: usize) {
+    pub(in crate::sim) fn count_call(&mut self, kind: usize) {
         self.stats.kind_stats_mut(kind).called += 1;
         if let Some(call) = self.clients.calls.last_mut() {
             call.kind = u16::try_from(kind).ok();

@@ -9,6 +9,7 @@ mod final_reads;
 mod readiness;
 mod recovery;
 mod retries;
+mod script;
 
 use super::core::Core;
 use super::stats::{Stats, StatsAggregator};
@@ -151,14 +152,18 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.core.violation = no_progress;
         }
 
-        let Some(limit) = final_reads.max(recovery) else { return };
-        self.finish_operations(limit, observe);
+        if let Some(limit) = final_reads.max(recovery) {
+            self.finish_operations(limit, observe);
+        }
         if let Some(limit) = final_reads {
             self.run_final_reads(limit, observe);
         }
         // Probes run after the final reads, because a probe could overwrite and hide a lost write.
         if let Some(limit) = recovery {
             self.check_recovery(limit, observe);
+        }
+        if Self::HAS_MACHINES && self.can_continue() {
+            self.run_script(observe);
         }
     }
 

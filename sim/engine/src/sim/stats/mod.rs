@@ -19,8 +19,8 @@ pub use client_errors::ErrorCounts;
 pub use crashes::CrashLosses;
 pub(crate) use ledger::StatsAggregator;
 pub use observations::{
-    EndedProcess, Observations, ObservedFailure, Outage, RepeatedLine, RouteAvailability,
-    RouteStats, StuckLink, UnresolvedName,
+    Comparison, EndedProcess, Observations, ObservedFailure, Outage, RepeatedLine,
+    RouteAvailability, RouteStats, StuckLink, UnresolvedName,
 };
 pub use phases::{PhaseStats, PhaseValue};
 pub use time_series::{MeasureSeries, SampleSummary, TimeSeries};

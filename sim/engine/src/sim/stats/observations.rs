@@ -32,6 +32,14 @@ pub struct Observations {
     /// How many acknowledged writes were read back, if operations are derived or have `read_back`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checked_writes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub comparison: Option<Comparison>,
+    /// How many experiments were not vacuous, if the runs are experiments.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub effective_experiments: Option<u64>,
+    /// The fields that comparisons have skipped, because they vary.
+    #[serde(skip_serializing_if = "VecSet::is_empty")]
+    pub masked_fields: VecSet<String>,
     /// Empty unless an assertion failed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<ObservedFailure>,
@@ -42,6 +50,27 @@ pub struct Observations {
     /// (route, fault kind, open) tuples. A fault of that kind began after a request to the route.
     /// `open` is true if such a request was still in flight at that moment.
     pub routes_before_faults: VecSet<(String, String, bool)>,
+}
+
+/// An experiment compared with its sequential runs, or a replica compared with another.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Comparison {
+    pub requests: Vec<String>,
+    /// What the requests did, in order. Each step has the index of its request, if that is known.
+    pub steps: Vec<(Option<usize>, String)>,
+    /// The names of the two sides.
+    pub sides: [String; 2],
+    /// Each field that differs, with its value on each side.
+    pub differences: Vec<[String; 3]>,
+    /// The differences that the rules allow, although they may be bugs.
+    pub excused: Vec<String>,
+    /// Why the experiment has tested nothing.
+    pub vacuous: Option<String>,
+    /// What the search needs to know about a request that was sent alone.
+    #[serde(skip_serializing_if = "serde_json::Value::is_null")]
+    pub survey: serde_json::Value,
 }
 
 /// A service that no longer uses another after the faults, although it does without them.

@@ -59,6 +59,14 @@ impl Coverage {
     /// Returns a gap if there are several runs, all passed, and either none tested anything or most
     /// were discarded. The gap reports the most frequent reason.
     pub(super) fn untested_gap(&self, all_passed: bool) -> Option<Gap> {
+        if all_passed && self.exercised.as_ref()?.observations.rows.effective_experiments == Some(0)
+        {
+            let problem = "no experiment has tested anything".to_string();
+            let gap = Gap { is_vacuous: true, ..Gap::warning("experiments".to_string(), problem) };
+            return Some(
+                gap.with_fix("raise --for, or add a read that shows the writes".to_string()),
+            );
+        }
         let mut reasons = self.run_warnings();
         reasons.retain(is_untested);
         // Ignore `no-packets` if `checks.sometimes` is set, since that check needs no traffic. Its

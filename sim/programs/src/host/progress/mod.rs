@@ -285,6 +285,10 @@ impl ClusterProgress {
         member.has_ready_condition.then_some(member.status == Status::Ready)
     }
 
+    pub(crate) fn has_unready_node(&self) -> bool {
+        self.members.iter().any(|it| matches!(it.status, Status::Down | Status::Starting))
+    }
+
     /// Records that all processes of a node have been killed.
     pub(super) fn record_crash(&mut self, node: NodeId) {
         self.sync_time_with_engine();

@@ -59,7 +59,7 @@ pub(super) struct Record {
     pub(super) end: Option<Time>,
     /// The number of attempts that may have taken effect.
     attempts: u32,
-    has_failed: bool,
+    pub(super) has_failed: bool,
     /// The result of the first successful attempt.
     pub(super) result: Option<Box<CallResult>>,
     /// The JSON of `result` before it was reduced, if a final check needs it.
@@ -145,12 +145,16 @@ impl DeclaredWorkload {
         if record.has_failed {
             return Attempt::Refuse;
         }
-        if record.attempts > 0 && !self.declarations[&call.name].idempotent {
+        if record.attempts > 0 && !self.may_repeat(call) {
             note("is not sent again, because it is not idempotent".to_string());
             return Attempt::Wait;
         }
         record.attempts += 1;
         Attempt::Send(record.args())
+    }
+
+    fn may_repeat(&self, call: &Call) -> bool {
+        self.declarations[&call.name].idempotent && !self.is_scripted.get()
     }
 
     fn create_record(
@@ -207,8 +211,7 @@ impl DeclaredWorkload {
         let journal = &mut *self.journal.borrow_mut();
         let index = journal.by_request[&(request.process, request.number)];
         let record = &mut journal.records[index];
-        let can_retry =
-            self.declarations[&record.call.name].idempotent && record.attempts < MAX_ATTEMPTS;
+        let can_retry = self.may_repeat(&record.call) && record.attempts < MAX_ATTEMPTS;
         if let Outcome::Done(Answer::Declared(result)) = &mut outcome {
             let whole = self.reduce(&result.name, &mut result.value);
             if record.result.is_none() {

@@ -38,6 +38,12 @@ pub(crate) struct Call {
     /// The session in which the call is made, if that is not the one of its client.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) session: Option<u32>,
+    /// In a script, the index of the node that gets the call, among those of its kind.
+    #[serde(skip)]
+    pub(crate) replica: Option<usize>,
+    /// In a script, the template that replaces the operation's body.
+    #[serde(skip)]
+    pub(super) body: Option<String>,
 }
 
 /// Omits the fields that release 0.1.4 lacked, so that its plans keep their digests.

@@ -10,7 +10,7 @@ use serde_json::Value;
 use squall_config::api::Protos;
 use std::borrow::Cow;
 
-fn escape_url(value: &Value) -> String {
+pub(super) fn escape_url(value: &Value) -> String {
     percent_encode(&plain_text(value))
 }
 

@@ -3,8 +3,8 @@
 use super::codec::Codec;
 use crate::config::{ACCOUNT, Capture, Client, Config, Declaration, Session, expand, is_name};
 use crate::validate::{InvalidSetting, invalid};
-use squall::engine::scenario::Scenario;
 use squall::engine::scenario::tables::{Arrivals, Consistency, TimeLimit};
+use squall::engine::scenario::{Roster, Scenario};
 
 /// Returns true if the session has a value for the placeholder `name`.
 pub(super) fn is_session_value(name: &str, config: &Config) -> bool {
@@ -31,6 +31,18 @@ pub(super) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
         && let Some((key, problem)) = find_session_problem(session, scenario, config)
     {
         return invalid(&["config", "session", key], problem);
+    }
+    if let Some((key, problem)) = config.find_compare_problem(&Roster::new(&scenario.cluster, &[]))
+    {
+        return invalid(&["config", "compare", key], problem);
+    }
+    if !config.compare.replicas.is_empty()
+        && scenario.checks.recovers_within == Some(TimeLimit::Off)
+    {
+        return invalid(
+            &["config", "compare", "replicas"],
+            "`replicas` needs `checks.recovers_within`",
+        );
     }
     let codec = Codec::new(config, "".as_ref())
         .map_err(|it| InvalidSetting::new(&["config", "protos"], it))?;

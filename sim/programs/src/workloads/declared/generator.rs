@@ -236,7 +236,18 @@ impl DeclaredWorkload {
         let args = self.declarations[name].args.iter().map(|(name, it)| (name.clone(), draw(it)));
         let server = self.declarations[name].destination().map(|(kind, _)| kind.to_string());
         let (name, args) = (name.to_string(), args.collect());
-        Call { name, id, model: None, args, twice: false, reads_back: None, server, session: None }
+        Call {
+            name,
+            id,
+            model: None,
+            args,
+            twice: false,
+            reads_back: None,
+            server,
+            session: None,
+            replica: None,
+            body: None,
+        }
     }
 
     /// Picks an operation's size range for this run: the lower part, the upper part or all.

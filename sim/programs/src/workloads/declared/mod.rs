@@ -16,6 +16,7 @@ mod read_backs;
 mod recovery;
 mod resources;
 mod results;
+mod scripted;
 mod sessions;
 mod settings;
 mod source;
@@ -70,6 +71,8 @@ pub(crate) struct DeclaredWorkload {
     /// Set for a plan from before release 0.1.5, in which a read that returns `false` has found
     /// nothing, and no redirect is followed.
     pub(crate) has_old_rules: Cell<bool>,
+    /// Set once a script sends the calls. They are then never repeated, and keep whole results.
+    is_scripted: Cell<bool>,
 }
 
 impl DeclaredWorkload {
@@ -103,6 +106,7 @@ impl DeclaredWorkload {
             schedule: RefCell::default(),
             pointers: RefCell::default(),
             has_old_rules: Cell::default(),
+            is_scripted: Cell::default(),
         })
     }
 }

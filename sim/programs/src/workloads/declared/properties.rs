@@ -36,6 +36,10 @@ impl DeclaredWorkload {
 
     pub(crate) fn check(&self, history: &WorkloadHistory) -> HistoryVerdict {
         let journal = self.journal.borrow();
+        // An experiment has no workload, and is judged by its references.
+        if self.is_scripted.get() && journal.records.iter().all(|it| it.call.replica.is_some()) {
+            return HistoryVerdict::Holds;
+        }
         if let Some(broken) = journal.records.iter().find_map(|it| self.check_call(it, history)) {
             return broken;
         }

@@ -50,7 +50,11 @@ impl DeclaredWorkload {
         work: impl FnOnce(Invocation<'_>) -> T,
     ) -> T {
         let session = self.session(self.journal.borrow_mut().record_of(request).session);
-        work(Invocation { declaration: self.declaration(request), args, session: Some(&session) })
+        let mut declaration = Cow::Borrowed(self.declaration(request));
+        if let Some(body) = &call_of(request).body {
+            declaration.to_mut().body = Some(body.clone());
+        }
+        work(Invocation { declaration: &declaration, args, session: Some(&session) })
     }
 
     /// Describes an encoded request. A step of a session is shown without its credentials.

@@ -5,6 +5,8 @@ use crate::config::{Argument, Declaration, Declarations, Session, declared_opera
 use crate::workloads::model::Operation;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use squall::engine::plan::Plan;
+use squall::engine::run::Outcome;
 use squall::engine::scenario::tables::{Arrivals, Consistency};
 use squall::engine::scenario::{Document, Scenario, ScenarioError};
 use squall::engine::stream::StreamKind;
@@ -90,6 +92,10 @@ impl DeclaredOperations for Variation {
             record("chaos", "{}".to_string());
         }
         varied
+    }
+
+    fn vary_experiment(&self, plan: &Plan, run: &mut dyn FnMut(Plan) -> Option<Outcome>) {
+        squall_experiments::vary(plan, run);
     }
 
     fn derive(

@@ -7,7 +7,9 @@ use super::RenderContext;
 use super::canvas::{Row, TextStyle, plain_span};
 use crate::recording::Recording;
 use squall_engine::ids::EventId;
+use squall_engine::sim::Comparison;
 use squall_engine::trace::OperationRecord;
+use squall_explore::comparison::{format_differences, format_steps};
 use squall_explore::text::{truncate_end, wrap_words};
 
 /// Renders the operations near the cursor that access the same key as the current or violating
@@ -18,6 +20,10 @@ pub(crate) fn render_history_panel(
     height: usize,
 ) -> Vec<Row> {
     let RenderContext { recording, view, .. } = scene;
+    let comparison = recording.outcome.stats.observations().comparison;
+    if let Some(comparison) = comparison.filter(|it| !it.differences.is_empty()) {
+        return render_comparison(&comparison, width, height);
+    }
     let message = recording.violation().map(|violation| wrap_words(&violation.sentence, width));
     let message: Vec<String> = message.unwrap_or_default().into_iter().take(height / 2).collect();
     let message = message.into_iter().map(|line| vec![(line, TextStyle::Violation)]);
@@ -50,6 +56,20 @@ pub(crate) fn render_history_panel(
     };
     let rows = selected.iter().map(row);
     rows.chain(message).collect()
+}
+
+/// Renders the last steps of an experiment's requests, and the fields that differ.
+fn render_comparison(comparison: &Comparison, width: usize, height: usize) -> Vec<Row> {
+    let (mut steps, mut differences) =
+        (format_steps(comparison, width), format_differences(comparison, width));
+    differences.truncate(height.saturating_sub(steps.len()).max(2));
+    let room = height.saturating_sub(differences.len()).max(2);
+    if steps.len() > room {
+        let omitted = steps.len() - room + 1;
+        steps.splice(1..=omitted, [format!("({omitted} earlier steps)")]);
+    }
+    let differences = differences.into_iter().map(|line| vec![(line, TextStyle::Violation)]);
+    steps.into_iter().map(|line| vec![plain_span(line)]).chain(differences).collect()
 }
 
 fn format_operation_bar(

@@ -1,0 +1,78 @@
+//! `[config.compare]`: how a program is compared with its own sequential runs, and its replicas
+//! with each other.
+
+use super::{Config, initial_nodes_of};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use squall_engine::scenario::Roster;
+use squall_engine::scenario::error::closest_match;
+use squall_engine::units::Span;
+
+/// The settings of `sweep --strategy pairs`, and of the comparison of replicas.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Compare {
+    /// How long an experiment waits for workers and caches before it reads. Default: 3s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait: Option<Span>,
+    /// The operations that only read, besides each `GET`, `read_back` and read of a model.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub reads: Vec<String>,
+    /// The operations that an experiment sends after its reads, which it then repeats.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub finally: Vec<String>,
+    /// The intended differences: a field such as `list/items/*/views`, a pair such as
+    /// `edit+delete`, or a whole operation. `*` stands for any name.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ignore: Vec<String>,
+    /// The reads on which all replicas must agree at the end of any run, within
+    /// `checks.recovers_within`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replicas: Vec<String>,
+}
+
+impl Config {
+    /// Returns the kind of node that gets an operation.
+    pub fn server_kind(&self, operation: &str) -> &str {
+        let own = self.operations[operation].destination().map(|it| it.0);
+        own.or(self.target_kind()).unwrap_or_default()
+    }
+
+    /// Returns the key of `compare` that is invalid, and why.
+    pub fn find_compare_problem(&self, roster: &Roster) -> Option<(&'static str, String)> {
+        let Compare { wait: _, reads, finally, ignore, replicas } = &self.compare;
+        if self.operations.is_empty() && self.compare != Compare::default() {
+            return Some(("", "`compare` needs `--api` or `config.operations`".to_string()));
+        }
+        let mut names = Vec::new();
+        for (key, list) in [("reads", reads), ("finally", finally), ("replicas", replicas)] {
+            names.extend(list.iter().map(|name| (key, name.as_str())));
+        }
+        for entry in ignore {
+            let named =
+                entry.split_once('/').map_or(entry.splitn(2, '+').collect(), |it| vec![it.0]);
+            names.extend(named.into_iter().filter(|it| *it != "*").map(|it| ("ignore", it)));
+        }
+        for (key, name) in names {
+            if !self.operations.contains_key(name) {
+                let hint = closest_match(name, self.operations.keys().map(String::as_str));
+                let hint = hint.map(|it| format!("; did you mean `{it}`?")).unwrap_or_default();
+                return Some((
+                    key,
+                    format!("`{name}` is not an operation that clients send{hint}"),
+                ));
+            }
+            if key != "ignore" && self.is_session_step(name) {
+                return Some((key, format!("`{name}` belongs to the session")));
+            }
+            let kind = self.server_kind(name);
+            if key == "replicas" && initial_nodes_of(kind, roster).count() < 2 {
+                return Some((
+                    key,
+                    format!("`{name}` goes to `{kind}`, which needs two or more nodes"),
+                ));
+            }
+        }
+        None
+    }
+}

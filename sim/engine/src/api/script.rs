@@ -1,0 +1,24 @@
+//! Lets a host of real programs invoke operations itself, after the workload has ended.
+
+use crate::base::ids::{EventId, NodeId, Time};
+
+/// Code that drives the rest of a run, whose operations have the type `O`.
+#[doc(hidden)]
+pub type Script<O> = Box<dyn FnOnce(&mut dyn ScriptContext<O>)>;
+
+/// The actions of a [`Script`]. They are events of the run. Clients are numbered from 0.
+#[doc(hidden)]
+pub trait ScriptContext<O> {
+    fn now(&self) -> Time;
+    /// Returns false once a violation or a limit has ended the run.
+    fn can_continue(&self) -> bool;
+    /// Runs one step if one is due by `until`. Otherwise waits until then, and returns false.
+    fn step(&mut self, until: Time) -> bool;
+    /// Makes an idle client invoke an operation. `kind` is the index of its statistics.
+    fn invoke(&mut self, client: u32, kind: usize, operation: O) -> EventId;
+    fn is_busy(&self, client: u32) -> bool;
+    fn wake(&mut self, node: NodeId);
+    /// Kills a node, which stays down until [`ScriptContext::restart`].
+    fn kill(&mut self, node: NodeId);
+    fn restart(&mut self, node: NodeId);
+}

@@ -1,0 +1,85 @@
+//! Classifies a scenario's operations, and finds the setup that each one needs.
+
+use squall_config::programs::{Argument, Config, Declaration};
+
+/// How many values of a `choice` are tried.
+pub(crate) const CHOICES_MAX: usize = 4;
+
+pub(crate) fn is_read(config: &Config, name: &str) -> bool {
+    let (operation, compare) = (&config.operations[name], &config.compare);
+    operation.is_get()
+        || matches!(operation.model.as_deref(), Some("read" | "contains"))
+        || compare.reads.iter().chain(&compare.replicas).any(|it| it == name)
+        || config.operations.values().any(|it| it.read_back.as_deref() == Some(name))
+}
+
+/// Returns true if another operation uses the result of this one.
+pub(crate) fn is_source(config: &Config, name: &str) -> bool {
+    config.operations.values().any(|it| it.sources().any(|it| it == name))
+}
+
+/// Returns the operations that experiments may use as requests or reads.
+pub(crate) fn list_usable(config: &Config) -> impl Iterator<Item = &String> {
+    config.operations.keys().filter(|name| {
+        !config.is_session_step(name)
+            && !config.compare.finally.contains(name)
+            && !config.compare.ignore.iter().any(|it| it == *name || it == "*")
+    })
+}
+
+pub(crate) fn is_ignored_pair(config: &Config, one: &str, other: &str) -> bool {
+    let fits = |pattern: &str, name| pattern == "*" || pattern == name;
+    let mut pairs = config.compare.ignore.iter().filter_map(|it| it.split_once('+'));
+    pairs.any(|(a, b)| fits(a, one) && fits(b, other) || fits(a, other) && fits(b, one))
+}
+
+pub(crate) fn count_choices(operation: &Declaration) -> usize {
+    let count = |it: &Argument| if let Argument::Choice(values) = it { values.len() } else { 1 };
+    operation.args.values().map(count).max().unwrap_or(1)
+}
+
+/// Returns which call of its source an argument uses. Arguments with the same pointer, such as the
+/// two accounts of a transfer, use different calls.
+pub(crate) fn instance_of(operation: &Declaration, name: &str) -> usize {
+    let earlier = operation.args.iter().take_while(|it| it.0 != name);
+    earlier.filter(|it| *it.1 == operation.args[name]).count()
+}
+
+/// Returns the calls that create the data for `names`, in order.
+pub(crate) fn list_setup(config: &Config, names: &[&str]) -> Vec<String> {
+    fn add<'a>(
+        config: &'a Config,
+        name: &'a str,
+        users: &mut Vec<&'a str>,
+        setup: &mut Vec<String>,
+    ) {
+        users.push(name);
+        let operation = &config.operations[name];
+        for (argument, kind) in &operation.args {
+            if let Some((source, _)) = kind.source()
+                && !users.contains(&source)
+                && !config.is_session_step(source)
+                && setup.iter().filter(|it| *it == source).count()
+                    <= instance_of(operation, argument)
+            {
+                add(config, source, users, setup);
+                setup.push(source.to_string());
+            }
+        }
+        users.pop();
+    }
+    let mut setup = Vec::new();
+    for name in names {
+        add(config, name, &mut Vec::new(), &mut setup);
+    }
+    setup
+}
+
+/// Returns the operations whose resources `name` addresses: its sources without their ancestors.
+pub(crate) fn list_targets<'a>(config: &'a Config, name: &str) -> Vec<&'a str> {
+    let sources = config.operations[name].sources().filter(|it| !config.is_session_step(it));
+    let mut sources = Vec::from_iter(sources);
+    let ancestors = list_setup(config, &sources);
+    sources.retain(|source| !ancestors.iter().any(|it| it == source));
+    sources
+}

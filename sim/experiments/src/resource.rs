@@ -1,0 +1,84 @@
+//! Reduces a state to the resource that a request has addressed or created.
+
+use crate::masks::child_field;
+use crate::trial::State;
+use crate::{Masks, Reply, Trial};
+use serde_json::Value;
+use squall_config::programs::{Argument, Config, plain_text};
+
+/// Returns the observations of the resource of a trial's only request, which is an `operation`. Of
+/// other reads, only the list items with the resource's id remain.
+pub(crate) fn select(config: &Config, masks: &Masks, operation: &str, trial: &Trial) -> State {
+    let (write, mut state) = (&trial.replies[&0], trial.state.clone());
+    let mut ids = Vec::from_iter(write.location.clone());
+    add_scalars(&write.body, &mut ids);
+    ids.extend(write.args.values().map(plain_text));
+    let kinds = &config.operations[operation].args;
+    let names = write
+        .args
+        .iter()
+        .filter(|it| !matches!(kinds.get(it.0), Some(Argument::Choice(_) | Argument::Range(_))));
+    let names = Vec::from_iter(
+        names
+            .map(|it| it.1)
+            .filter(|it| it.is_string() || trial.arguments.contains(&plain_text(it))),
+    );
+    // A number identifies a resource only in a field that differs between resources.
+    let is_id = |field: &str, value: &Value| {
+        names.contains(&value) || masks.is_masked(field) && ids.contains(&plain_text(value))
+    };
+    state.retain(|key, read| {
+        if trial.addressed.contains(&key.resource) || has_same_address(read, write, trial) {
+            return true;
+        }
+        retain_items(masks, &key.operation, &mut read.body, &is_id);
+        read.answer.is_none()
+    });
+    state
+}
+
+/// Returns true if two requests have the same path, or the same key.
+fn has_same_address(read: &Reply, write: &Reply, trial: &Trial) -> bool {
+    let is_shared = |(name, value)| {
+        write.args.get(name) == Some(value) && trial.arguments.contains(&plain_text(value))
+    };
+    let path = read.request.strip_prefix("GET ").and_then(|it| it.split('?').next());
+    path.is_some() && path == write.request.split([' ', '?']).nth(1)
+        || read.args.iter().any(is_shared)
+}
+
+fn add_scalars(value: &Value, all: &mut Vec<String>) {
+    match value {
+        Value::Object(members) => members.values().for_each(|it| add_scalars(it, all)),
+        Value::Number(_) | Value::String(_) => all.push(plain_text(value)),
+        _ => {}
+    }
+}
+
+/// Replaces everything but the list items that have an id with null.
+fn retain_items(
+    masks: &Masks,
+    field: &str,
+    value: &mut Value,
+    is_id: &dyn Fn(&str, &Value) -> bool,
+) {
+    if let Some(items) = masks.items(field, value) {
+        let field = child_field(field, "*");
+        let has_id = |item: &&Value| {
+            let mut members = item.as_object().into_iter().flatten();
+            is_id(&field, item) || members.any(|(key, it)| is_id(&child_field(&field, key), it))
+        };
+        let kept = Vec::from_iter(items.into_iter().filter(has_id).cloned());
+        *value = if kept.is_empty() { Value::Null } else { kept.into() };
+    } else if let Value::Object(members) = value {
+        members.retain(|key, member| {
+            let field = child_field(field, key);
+            if !is_id(&field, &key.as_str().into()) {
+                retain_items(masks, &field, member, is_id);
+            }
+            !member.is_null()
+        });
+    } else {
+        value.take();
+    }
+}

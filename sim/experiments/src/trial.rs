@@ -1,0 +1,86 @@
+//! What a script has observed in one run.
+
+use crate::{Step, Verdict};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use squall_engine::ids::EventId;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Class {
+    Succeeded,
+    /// A 4xx, or another response which says that the request had no effect.
+    Rejected,
+    /// A 5xx, or no response.
+    #[default]
+    Unknown,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Reply {
+    pub class: Class,
+    /// The HTTP status, or 0.
+    pub status: u16,
+    pub body: Value,
+    /// The result as the operation's `model` has decoded it.
+    pub answer: Option<Value>,
+    pub location: Option<String>,
+    /// The request, such as `PATCH /items/1`.
+    pub request: String,
+    pub args: Map<String, Value>,
+    pub event: Option<EventId>,
+}
+
+impl Reply {
+    pub(crate) fn is_success(&self) -> bool {
+        self.class == Class::Succeeded
+    }
+
+    /// Returns the value that comparisons use.
+    pub(crate) fn value(&self) -> &Value {
+        self.answer.as_ref().unwrap_or(&self.body)
+    }
+
+    pub fn describe_status(&self) -> String {
+        match (self.status, self.class) {
+            (0, Class::Succeeded) => "a result".to_string(),
+            (0, Class::Rejected) => "a rejection".to_string(),
+            (0, Class::Unknown) => "no result".to_string(),
+            (status, _) => format!("status {status}"),
+        }
+    }
+}
+
+/// Identifies an observation in all runs that are compared.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Key {
+    /// Whether the operations of `compare.finally` came first.
+    pub(crate) is_final: bool,
+    pub(crate) operation: String,
+    /// The label of the call whose resource is read, or an empty string.
+    pub(crate) resource: String,
+    /// Which of its keys or choices the read has.
+    pub(crate) choice: usize,
+}
+
+pub(crate) type State = BTreeMap<Key, Reply>;
+
+#[derive(Clone, Debug, Default)]
+pub struct Trial {
+    /// Why the requests were not sent.
+    pub(crate) setup_error: Option<String>,
+    /// The replies to the requests, by client.
+    pub(crate) replies: BTreeMap<u32, Reply>,
+    pub(crate) steps: Vec<Step>,
+    /// The node at which the hold or the fault took place.
+    pub(crate) reached: Option<String>,
+    pub(crate) state: State,
+    /// The state after a repetition with new data, or the states of the replicas.
+    pub(crate) other_states: Vec<State>,
+    /// The values that squall has chosen for arguments.
+    pub(crate) arguments: BTreeSet<String>,
+    /// The labels of the first request, and of the calls whose resources it addresses.
+    pub(crate) addressed: Vec<String>,
+    /// The result of the comparison of replicas.
+    pub(crate) replicas: Verdict,
+}

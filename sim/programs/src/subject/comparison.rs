@@ -1,0 +1,90 @@
+//! Connects `squall_experiments` to a run: prepares its task, and applies its verdict.
+
+use super::plan_config::SplitPlan;
+use crate::assertions::warning;
+use crate::config::Config;
+use crate::external::recovery_limit;
+use crate::health::LateFailure;
+use squall::engine::plan::Plan;
+use squall::engine::run::{Ending, Outcome};
+use squall::engine::scenario::tables::Denial;
+use squall::engine::scenario::{Roster, Waiver};
+use squall::engine::subject::{PlanError, PlanKey, ProgramPlan, RunOptions};
+use squall::prelude::PropertyFailure;
+use squall_experiments::{Experiment, Failure, Masks, Runner, Task, Trial};
+
+pub(super) fn validate(plan: &Plan) -> Result<(), String> {
+    let experiment = SplitPlan::new(plan).map_err(|error| error.0)?.experiment;
+    let Some(experiment) = experiment else { return Ok(()) };
+    let result = experiment
+        .validate(&Config::of_plan(plan).unwrap_or_default(), &Roster::new(&plan.cluster, &[]));
+    result.map_err(|problem| format!("plan.config.experiment: {problem}"))
+}
+
+/// Gives an experiment a prefix cache of its own if it has none, so that its references share its
+/// boot. The experiment itself still runs from the start.
+pub(super) fn share_boot(plan: &Plan, options: &mut RunOptions<'_>) {
+    let cache = &mut options.handles.prefix_cache;
+    if ProgramPlan(plan).has(PlanKey::Experiment)
+        && cache.as_ref().is_none_or(|it| it.is_bypassed())
+    {
+        *cache = Some(Default::default());
+    }
+}
+
+pub(super) fn create_task(
+    plan: &Plan,
+    config: &Config,
+    experiment: Option<Experiment>,
+    replica_fields: Option<Masks>,
+) -> Option<Task> {
+    (experiment.is_some() || replica_fields.is_some()).then(|| Task {
+        config: config.clone(),
+        experiment,
+        replica_fields,
+        keys: plan.workload.keys,
+        recovers_within: recovery_limit(plan).unwrap_or_default(),
+    })
+}
+
+/// Judges the experiment and the replicas of a run that has no other violation.
+pub(super) fn judge(
+    plan: &Plan,
+    trial: Option<Trial>,
+    outcome: &mut Outcome,
+    run: Runner<'_>,
+) -> Result<(), PlanError> {
+    let is_experiment = ProgramPlan(plan).has(PlanKey::Experiment);
+    if outcome.ending != Ending::Passed
+        || !is_experiment && plan.config["compare"]["replicas"].is_null()
+    {
+        return Ok(());
+    }
+    let Some(trial) = trial else {
+        outcome.ending =
+            Ending::Undecided("the data for the comparison could not be set up".into());
+        return Ok(());
+    };
+    let verdict = squall_experiments::judge(plan, &trial, run)?;
+    let mut observations = outcome.stats.observations();
+    observations.comparison = Some(verdict.comparison);
+    observations.masked_fields.extend(verdict.masked);
+    observations.effective_experiments = is_experiment.then_some(verdict.is_effective.into());
+    outcome.stats.set_observations(&observations);
+    if let Some(reason) = verdict.undecided {
+        outcome.ending = Ending::Undecided(reason);
+    } else if let Some(Failure { reason, cause, sentence, witnesses }) = verdict.failure {
+        if Waiver::from_name(reason)
+            .is_some_and(|it| !plan.checks.deny().contains(&Denial::Code(it)))
+        {
+            outcome.oversights.push(warning(reason, sentence));
+        } else {
+            let failure = PropertyFailure::new(reason, sentence).with_witnesses(witnesses);
+            LateFailure { property: "workload", cause, failure }.apply(outcome);
+        }
+    } else if !is_experiment && !verdict.is_effective {
+        let sentence = "no read of `compare.replicas` got a response from two replicas";
+        outcome.oversights.push(warning(Waiver::UncheckedProperties.name(), sentence.to_string()));
+    }
+    Ok(())
+}

@@ -1,0 +1,217 @@
+//! Lets the script of an experiment send declared operations, and act on the run's nodes.
+
+use super::attempts::Record;
+use super::call::{Arg, Call};
+use super::codec::{Invocation, escape_url};
+use super::{DeclaredWorkload, example_value};
+use crate::config::{Argument, initial_nodes_of};
+use crate::host::Run;
+use crate::workloads::generator::Draft;
+use crate::workloads::model::Operation;
+use crate::{preview, server};
+use serde_json::{Value, json};
+use squall::check_histories::KvOp;
+use squall::engine::host::ScriptContext;
+use squall::prelude::{Key, NodeId, Span, Time};
+use squall::sorted::VecMap;
+use squall_experiments::{self as experiments, CallRecord, Class, Reply, Step, System, Watch};
+
+/// The smallest id of a script's call. It exceeds those of final reads and recovery probes.
+const FIRST_ID: u64 = 2_000_000_000;
+const DOWNTIME: Span = Span::millis(100);
+
+struct Scripted<'a> {
+    cx: &'a mut dyn ScriptContext<Operation>,
+    declared: &'a DeclaredWorkload,
+    run: &'a Run,
+    /// The latest call of each client.
+    calls: VecMap<u32, Call>,
+    next_id: u64,
+}
+
+impl DeclaredWorkload {
+    /// Performs the run's task, and stores its trial if no violation has interrupted it.
+    pub(crate) fn run_script(&self, run: &Run, cx: &mut dyn ScriptContext<Operation>) {
+        let Some(task) = &run.task else { return };
+        self.is_scripted.set(true);
+        let mut system =
+            Scripted { cx, declared: self, run, calls: VecMap::new(), next_id: FIRST_ID };
+        let trial = experiments::run_script(task, &mut system);
+        run.trial.set(cx.can_continue().then_some(trial));
+    }
+
+    fn to_reply(&self, record: &Record) -> Reply {
+        let (declaration, args) = (&self.declarations[&record.call.name], record.args());
+        let class = match (&record.result, record.status) {
+            (Some(_), _) => Class::Succeeded,
+            (None, 300..500) => Class::Rejected,
+            (None, 0) if record.has_failed && record.was_sent => Class::Rejected,
+            (None, _) => Class::Unknown,
+        };
+        // The values of the session are credentials, so they are not shown.
+        let line = Invocation { declaration, args: &args, session: None }
+            .fill(declaration.line(), escape_url);
+        let request = match &*line {
+            _ if self.is_step(&record.call.name) => record.call.name.clone(),
+            "" => preview::shorten(&record.call.to_string()),
+            _ => line,
+        };
+        let (result, location) = (record.result.as_ref(), record.location.clone());
+        let body = result.map(|it| it.value.clone()).unwrap_or_default();
+        let answer = result.and_then(|it| it.model.as_ref()).map(|it| json!(it));
+        let (status, event) = (record.status, result.map(|_| record.event));
+        Reply { class, status, body, answer, location, request, args, event }
+    }
+}
+
+impl Scripted<'_> {
+    fn invoke(&mut self, client: u32, call: Call) {
+        let call = Call { id: self.next_id, twice: false, ..call };
+        self.next_id += 1;
+        self.calls.insert(client, call.clone());
+        if self.cx.can_continue() {
+            self.cx.invoke(client, self.declared.kind_of(&call.name), call.into());
+        }
+    }
+
+    fn name(&self, node: NodeId) -> String {
+        self.run.roster.name(node)
+    }
+}
+
+impl System for Scripted<'_> {
+    fn now(&self) -> Time {
+        self.cx.now()
+    }
+
+    fn can_continue(&self) -> bool {
+        self.cx.can_continue()
+    }
+
+    fn step(&mut self, until: Time) -> bool {
+        let has_stepped = self.cx.step(until);
+        let mut interceptor = self.run.interceptor.borrow_mut();
+        if let Some(index) = interceptor.pending.iter().position(|it| !self.is_busy(*it)) {
+            let client = interceptor.pending.remove(index);
+            interceptor.note(Some(client), String::new(), self.reply(client).describe_status());
+        }
+        has_stepped
+    }
+
+    fn draw(&self, argument: &Argument, number: u64) -> Value {
+        if *argument == Argument::Key {
+            Key(number as u32).to_string().into()
+        } else {
+            example_value(argument, number)
+        }
+    }
+
+    fn send(&mut self, scripted: &experiments::Call) {
+        let experiments::Call { client, session, replica, number, args, body, .. } =
+            scripted.clone();
+        let kind = self.declared.kind_of(&scripted.operation);
+        let draft =
+            Draft { kind, seed: number as u32, value: number, client: client + 1, index: number };
+        let mut call = self.declared.generate_latest(draft);
+        if let Some(Operation::Service(server::Operation::Key(
+            KvOp::Read { key } | KvOp::Write { key, .. } | KvOp::Cas { key, .. },
+        ))) = &mut call.model
+        {
+            *key = Key(scripted.key);
+        }
+        call.args.extend(args.into_iter().map(|(name, value)| (name, Arg::Value(value))));
+        self.invoke(client, Call { session: Some(session), replica: Some(replica), body, ..call });
+    }
+
+    fn send_login_step(&mut self, session: u32) -> Option<String> {
+        let name = self.declared.remaining_steps(session).next()?;
+        let call = self.declared.generate_try(name, 1, (self.next_id - FIRST_ID) as usize);
+        self.invoke(0, Call { session: Some(session), replica: Some(0), ..call });
+        Some(name.clone())
+    }
+
+    fn log_out(&mut self, session: u32) {
+        self.declared.log_out(session);
+    }
+
+    fn is_busy(&self, client: u32) -> bool {
+        self.cx.is_busy(client)
+    }
+
+    fn reply(&self, client: u32) -> Reply {
+        let (journal, call) = (self.declared.journal.borrow(), &self.calls[&client]);
+        match journal.records.iter().rfind(|it| it.call.id == call.id) {
+            Some(record) => self.declared.to_reply(record),
+            None => Reply { request: call.name.clone(), ..Reply::default() },
+        }
+    }
+
+    fn workload_calls(&self) -> Vec<CallRecord> {
+        let convert = |record: &Record| {
+            let (operation, ancestors) = (record.call.name.clone(), record.ancestors.clone());
+            let call = experiments::Call {
+                operation,
+                ancestors,
+                session: record.session,
+                ..Default::default()
+            };
+            CallRecord {
+                call,
+                reply: self.declared.to_reply(record),
+                label: record.call.id.to_string(),
+            }
+        };
+        self.declared.journal.borrow().records.iter().map(convert).collect()
+    }
+
+    fn replicas(&self, kind: &str) -> Vec<(usize, String)> {
+        let nodes = initial_nodes_of(kind, &self.run.roster).enumerate();
+        let nodes = nodes.filter(|it| !self.run.cluster().is_lost(it.1));
+        nodes.map(|(index, node)| (index, self.name(node))).collect()
+    }
+
+    fn is_starting(&self) -> bool {
+        self.run.cluster().has_unready_node()
+    }
+
+    fn restart(&mut self, name: &str) {
+        let node = self.run.roster.find(name).expect("the experiment has been validated");
+        self.run.interceptor.borrow_mut().note(
+            Some(0),
+            String::new(),
+            format!("({name} is killed)"),
+        );
+        self.cx.kill(node);
+        self.release();
+        let until = self.now() + DOWNTIME;
+        while self.step(until) {}
+        self.cx.restart(node);
+    }
+
+    fn watch(&mut self, watch: Watch) {
+        self.run.interceptor.borrow_mut().watch = Some(watch);
+    }
+
+    fn reached(&self) -> Option<String> {
+        self.run.interceptor.borrow().reached.map(|it| self.name(it))
+    }
+
+    fn release(&mut self) {
+        for node in self.run.interceptor.borrow_mut().release() {
+            self.cx.wake(node);
+        }
+    }
+
+    fn cut(&mut self) {
+        if let Some(node) = self.run.interceptor.borrow_mut().cut() {
+            self.cx.wake(node);
+        }
+    }
+
+    fn take_steps(&mut self) -> Vec<Step> {
+        self.release();
+        let mut interceptor = self.run.interceptor.borrow_mut();
+        interceptor.watch = None;
+        std::mem::take(&mut interceptor.steps)
+    }
+}
