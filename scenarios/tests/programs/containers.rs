@@ -165,6 +165,30 @@ x-squall:
     assert!(output.contains("`GET app/` has failed (connection refused)"), "{output}");
 }
 
+pub(crate) fn exec_reaches_only_the_published_ports() {
+    let compose =
+        "services: { db: { image: ./image, volumes: [./server:/server:ro], ports: ['81:80'] } }";
+    let project = with_server(project("exec", compose, "say up; exec /server publish 80"))
+        .with("test.sh", "for i in 1 2 3 4; do sleep 4; ./server ask $1 || exit; done")
+        .with(
+            "faults.yaml",
+            format!("{compose}\nx-squall: {{ chaos: {{ crash: {{ down: 9s }} }} }}"),
+        );
+    let exec = |code, file: &str, place: &str| {
+        let options = "--out=../exec-repros --seeds=2 --jobs=1";
+        project.expect(code, &format!("exec {options} --with={file}.yaml /bin/sh test.sh {place}"))
+    };
+    assert_eq!(
+        exec(0, "compose", "81"),
+        "10.0.0.2\n".repeat(4) + "squall: 2 runs of sh, 0 failures\n"
+    );
+    assert!(exec(3, "compose", "80").contains("could not connect to localhost:80"));
+    assert!(exec(3, "compose", "/run/docker.sock").contains("connect to Docker's socket"));
+    let found = exec(3, "faults", "81");
+    let repro = found.split_whitespace().find(|word| word.ends_with(".json")).expect("a repro");
+    project.expect(1, &format!("run {repro}"));
+}
+
 pub(crate) fn restarted_server_needs_no_so_reuseaddr() {
     let compose = "
 services: { app: { image: ./image, restart: always, volumes: [./server:/server:ro] } }

@@ -8,7 +8,7 @@ use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
 use squall::sorted::VecMap;
 use squall_tracer::ipc::{ClientId, JobId};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 /// How many low bits of a [`ClientId`] hold the connection number. The higher bits hold the index
 /// of the client.
@@ -26,6 +26,8 @@ pub(crate) struct Addresses {
     current: VecMap<NodeId, Ipv4Addr>,
     published: VecMap<NodeId, Ipv4Addr>,
     aliases: Vec<(NodeId, String)>,
+    /// Each published port of the host, with the node and the port behind it.
+    host_ports: Vec<(u16, NodeId, u16)>,
     /// Former addresses of nodes. Connections to these addresses fail rather than time out.
     pub(crate) unreachable: Vec<Ipv4Addr>,
     version: u32,
@@ -41,6 +43,14 @@ impl Addresses {
                 let names = program.hostname.iter().cloned().chain(aliases);
                 let names = names.filter(|name| name != kind && *name != roster.name(node));
                 addresses.aliases.extend(names.map(|name| (node, name)));
+                for (host, port) in &program.published {
+                    addresses.host_ports.extend(host.parse().map(|host| (host, node, *port)));
+                }
+                for port in program.ports.iter().map(|port| port.get()) {
+                    if program.published.values().all(|other| *other != port) {
+                        addresses.host_ports.push((port, node, port));
+                    }
+                }
             }
         }
         Addresses {
@@ -48,6 +58,12 @@ impl Addresses {
             published: addresses.fixed.clone(),
             ..addresses
         }
+    }
+
+    /// Returns each published port of the host, and the current address of its server.
+    pub(crate) fn host_ports(&self) -> Vec<(u16, SocketAddrV4)> {
+        let locate = |&(host, node, port)| (host, SocketAddrV4::new(self.current(node), port));
+        self.host_ports.iter().map(locate).collect()
     }
 
     pub(crate) fn fixed(&self) -> Vec<Ipv4Addr> {

@@ -35,6 +35,9 @@ pub struct Settings {
     /// Whether the name server shuffles the addresses in each answer, based on the seed.
     #[doc(hidden)]
     pub shuffles_addresses: bool,
+    /// Whether a thread that keeps passing the site of a loop ends the stalls of the others.
+    #[doc(hidden)]
+    pub releases_stalls: bool,
     /// The directory that receives each node's `/srv` when the tracer exits.
     pub keep: Option<PathBuf>,
     /// The file that receives the syscall log.
@@ -679,6 +682,12 @@ pub enum Warning {
         /// The start of the validity period, as the decimal number `YYYYMMDDhhmmss`.
         not_before: i64,
     },
+    /// A program connected to this loopback port, which had no listener.
+    #[doc(hidden)]
+    ClosedPort(u16),
+    /// A program could not connect to Docker's socket.
+    #[doc(hidden)]
+    DockerSocket,
 }
 
 /// What a node did during a request.
@@ -746,6 +755,9 @@ pub struct Response {
     pub reached_points: Vec<CodePoint>,
     /// The preemptions and stalls that have begun, if the node has a [`DelayScript`].
     pub delays: Vec<ThreadDelay>,
+    /// The index of a delay since the boot, with the id, name and stack of a thread that ran in it.
+    #[doc(hidden)]
+    pub overtakers: Vec<(usize, ThreadDelay)>,
     /// The answer to [`Request::dump`], for each of its nodes.
     pub dumps: Vec<NodeDump>,
     /// The answer to [`Request::wants_stacks`]: the node's threads and goroutines.

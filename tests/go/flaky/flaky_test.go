@@ -105,3 +105,33 @@ func TestJSONHasAResultForEachTest(t *testing.T) {
 		`"fail".*"Test":"TestSecond"`, `"fail".*"Test":"TestThird"`, `"fail","Package":"it","Elapsed"`,
 		"pass --together")
 }
+
+func TestRaceBetweenParallelTestsIsFound(t *testing.T) {
+	const tests = `var busy = make(chan int, 1)
+		func use(t *testing.T) { t.Parallel(); select { case busy <- 1: default: t.Fail() } }
+		func TestA(t *testing.T) { use(t) }
+		func TestB(t *testing.T) { use(t) }`
+	command := inModule(t)(tests, "go", "test")
+	command.Args[len(command.Args)-1] = "-exec=squall exec --seeds=5 --out=" + t.TempDir()
+	expect(t, command, 1, `failed in \d of 2 runs`, "5 runs of each test, and 2 of it.test as a whole")
+}
+
+func TestSkippedAndUnmatchedTestsAreReported(t *testing.T) {
+	const tests = `func TestA(t *testing.T) { t.Run("sub", func(t *testing.T) { t.Skip() }) }
+		func TestB(t *testing.T) {}`
+	run := inModule(t)
+	expect(t, run(tests, "go", "test"), 0, "it.test skipped 1 test")
+	expect(t, run(tests, "go", "test", "-run=A"), 0, "every test of it.test was skipped")
+	expect(t, run(tests, "go", "test", "-run=Typo"), 0, "no test of it.test ran")
+}
+
+func TestSlowTestStarvesNoOtherBeforeGosDeadline(t *testing.T) {
+	if os.Getenv("SQUALL_LONG") == "" {
+		t.Skip("takes half a minute; see `.ci/long verdicts`")
+	}
+	const tests = `func TestSlow(t *testing.T) { for { n++ } }
+		func TestFails(t *testing.T) { t.Fail() }`
+	command := inModule(t)(tests, "go", "test", "-timeout=2s")
+	command.Args[len(command.Args)-1] += " --jobs=1 --handler-timeout=1h"
+	expect(t, command, 1, "TestFails failed in 2 of 2", "in time for TestSlow", "Go's deadline")
+}

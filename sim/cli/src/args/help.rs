@@ -11,7 +11,7 @@ A Compose project: does it recover from crashes and partitions?
     squall run compose.yaml --seeds 20
 
 Your existing tests: find their races, and replay them
-    go test -exec 'squall exec --seeds 100' ./...
+    go test -exec 'squall exec --for 1m' ./...
 
 A protocol in Rust: start from a crate with a test
     squall new my-protocol

@@ -20,7 +20,7 @@ use crate::output::formatting::{
 use crate::output::ingredients::{describe_removal_outcome, ingredient_kind_name};
 use crate::output::shrink_summary::format_shrink_summary;
 use crate::output::space_time::render_diagram;
-use crate::output::verdict::{EXCERPT_LEGEND, format_heading};
+use crate::output::verdict::{EXCERPT_LEGEND, exec_test, format_heading};
 use squall_engine::subject::ThreadDelay;
 use squall_engine::units::Span;
 use squall_explore::causal_history::Step;
@@ -59,18 +59,26 @@ pub(crate) fn explain(
     if !options.json {
         console.print_title(&format_heading(&name, &plan, &origin, is_shrunk))?;
     }
-    let mut changed = Vec::new();
+    let (mut changed, is_test) = (Vec::new(), exec_test(&plan).is_some());
+    let mut deferred = Vec::new();
     if !options.no_shrink
         && !is_shrunk
         && let Some(shrunk) = shrink_for_analysis(subject, &plan, &origin, console, limits)?
     {
-        if !options.json {
+        if is_test {
+            deferred = format_shrink_summary(&shrunk, console.paint);
+        } else if !options.json {
             console.print_line(&format_shrink_summary(&shrunk, console.paint).join("\n"))?;
         }
         (plan, changed) = (shrunk.result.plan, shrunk.result.changed);
     }
     let planner = planner_from_origin(subject, &origin);
     let delays = find_delays_with_progress(subject, &plan, console, limits);
+    if is_test && !options.json {
+        let cause = delays.as_ref().map(format_cause).unwrap_or_default();
+        cause.iter().chain(&deferred).try_for_each(|line| console.print_line(line))?;
+        console.flush()?;
+    }
     let input = (subject, &plan, planner.as_ref());
     let (explanation, run_ns) = explain_with_progress(input, Scope::Whole, &name, console, limits)?;
     let timed_out = limits.stop_condition(console)();
@@ -326,6 +334,38 @@ fn format_needed_delays(needed: &NeededDelays, paint: OutputStyle) -> Vec<String
         let length = Span::nanos(nanos).to_rounded_string();
         lines.push(format!("  the shortest stall that still fails is about {length}"));
     }
+    lines
+}
+
+/// The maximum number of stalls at the top of a test's explanation.
+const MAX_CAUSES_LISTED: usize = 3;
+
+/// Formats the source lines of the last stalls that a test's failure needs, and what ran meanwhile.
+fn format_cause(needed: &NeededDelays) -> Vec<String> {
+    let stalls = format_count(needed.remaining, "stall");
+    let mut lines = vec![match (needed.remaining, needed.is_minimal) {
+        (0, _) => "the test also fails without stalls".to_string(),
+        (_, true) => format!("the failure needs {stalls}"),
+        (_, false) => format!("the failure needs at most {stalls}"),
+    }];
+    let earlier = needed.delays.len().saturating_sub(MAX_CAUSES_LISTED);
+    if earlier > 0 {
+        lines[0] += "; these are the last";
+    }
+    for delay @ ThreadDelay { thread, thread_name, .. } in &needed.delays[earlier..] {
+        let frame = delay.own_frame.as_ref().or(delay.stack.first()).unwrap_or(&delay.place);
+        lines.push(format!("  thread {thread} ({thread_name}) stalled in {frame}"));
+        for (other, places) in delay.meanwhile.iter().filter(|(_, places)| !places.is_empty()) {
+            lines.push(format!("    meanwhile, {other} ran"));
+            lines.extend(places.iter().map(|place| format!("      {place}")));
+        }
+        let others = delay.meanwhile.iter().filter(|(_, places)| places.is_empty());
+        let others = Vec::from_iter(others.map(|(thread, _)| thread.as_str()));
+        if !others.is_empty() {
+            lines.push(format!("    meanwhile, at no known line: {}", others.join(", ")));
+        }
+    }
+    lines.push(String::new());
     lines
 }
 

@@ -84,7 +84,7 @@ impl Console<'_> {
 
     /// Writes a diagnostic line to `err`, ignoring write errors.
     pub(crate) fn eprint_line(&mut self, text: &str) {
-        let _ = writeln!(self.err, "{}", sanitize(&shorten(text), OutputStyle::default()));
+        write_line(self.err, text);
     }
 
     /// Overwrites the progress line. An empty string clears the line.
@@ -93,6 +93,12 @@ impl Console<'_> {
             write_progress(self.err, text);
         }
     }
+}
+
+/// Writes a diagnostic line in one piece, ignoring write errors.
+pub(crate) fn write_line(stream: &mut dyn Write, text: &str) {
+    let line = format!("{}\n", sanitize(&shorten(text), OutputStyle::default()));
+    let _ = stream.write_all(line.as_bytes());
 }
 
 const CLEAR_LINE: &str = "\r\x1b[2K";

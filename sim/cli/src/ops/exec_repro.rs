@@ -6,7 +6,7 @@ use squall_config::programs::{Config, RecordedHost};
 use squall_config::toml::quote;
 use squall_engine::plan::Plan;
 use squall_explore::console_tap::ConsoleTap;
-use squall_explore::repro::{FailureRate, Repro, StoredRepro};
+use squall_explore::repro::{FailureRate, Origin, Repro, StoredRepro};
 use squall_explore::{Executor, FinishedRun};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -22,10 +22,16 @@ pub(crate) fn is_binary(path: &Path) -> bool {
         && magic == *b"\x7fELF"
 }
 
+pub(crate) fn is_from_exec(origin: &Origin) -> bool {
+    // With services, the name begins with their project's directory.
+    let name = Path::new(&origin.scenario);
+    origin.scenario == EXEC_SCENARIO || name.is_absolute() && name.ends_with(EXEC_SCENARIO)
+}
+
 /// Returns the command of a repro, if it comes from `squall exec`.
 pub(crate) fn command_of(repro: &Repro) -> Option<Vec<String>> {
     let driver = Config::of_plan(&repro.plan)?.drivers.pop()?;
-    (repro.origin.scenario == EXEC_SCENARIO && !driver.command.is_empty()).then_some(driver.command)
+    (is_from_exec(&repro.origin) && !driver.command.is_empty()).then_some(driver.command)
 }
 
 fn with_program(repro: &StoredRepro, program: &str) -> Option<StoredRepro> {

@@ -215,13 +215,17 @@ fn load_compose_project(
         project = translate(Runtime::Harness)?;
         document = Document::parse(path, &project.text)?;
     }
-    for (at, key) in &project.remarks.untranslated {
+    print_remarks(&project.remarks, console);
+    Ok(LoadedScenario { name: path.to_string(), document, origins: project.origins })
+}
+
+pub(crate) fn print_remarks(remarks: &compose::Remarks, console: &mut Console<'_>) {
+    for (at, key) in &remarks.untranslated {
         console.eprint_line(&format!("warning: {at}: not simulated: {key}"));
     }
-    for (at, note) in &project.remarks.notes {
+    for (at, note) in &remarks.notes {
         console.eprint_line(&format!("warning: {at}: {note}"));
     }
-    Ok(LoadedScenario { name: path.to_string(), document, origins: project.origins })
 }
 
 /// Returns true if the project is an Antithesis harness. Errors are left for planning to report.

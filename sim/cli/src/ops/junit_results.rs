@@ -8,6 +8,7 @@ use std::path::Path;
 pub(crate) struct TestResults {
     pub(crate) passed: Vec<String>,
     pub(crate) failed: Vec<String>,
+    pub(crate) skipped: u64,
 }
 
 impl TestResults {
@@ -35,7 +36,9 @@ impl TestResults {
             let has = |tag| case.children().any(|child| child.has_tag_name(tag));
             if has("failure") || has("error") {
                 self.failed.push(name);
-            } else if !has("skipped") {
+            } else if has("skipped") {
+                self.skipped += 1;
+            } else {
                 self.passed.push(name);
             }
         }

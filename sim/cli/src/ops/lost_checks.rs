@@ -119,6 +119,7 @@ fn harness_of(repro: &Repro) -> Option<Harness> {
 /// Reruns a command that writes JUnit reports, to see whether the tests that failed now pass.
 fn find_unreported_test(executor: &mut Executor<'_>, repro: &Repro) -> Option<String> {
     let record = RecordedHost::of(&repro.plan.config).exec.filter(|it| !it.tests.is_empty())?;
+    let node = Config::of_plan(&repro.plan)?.drivers.pop()?.on;
     let kept = std::env::temp_dir().join(format!("squall-reports-{}", std::process::id()));
     if let Err(error) = std::fs::create_dir(&kept) {
         return Some(format_write_error(&kept, &error));
@@ -127,7 +128,7 @@ fn find_unreported_test(executor: &mut Executor<'_>, repro: &Repro) -> Option<St
     paths.keep = Some(kept.to_string_lossy().into_owned());
     executor.save_next_run(paths);
     let run = executor.run_without_history(repro.plan.clone(), None);
-    let read = |report| TestResults::read(&kept.join("n1").join(report)).passed;
+    let read = |report| TestResults::read(&kept.join(&node).join(report)).passed;
     let passed: Vec<String> = record.reports.iter().flat_map(read).collect();
     let _ = std::fs::remove_dir_all(&kept);
     if run.is_ok_and(|run| run.report.outcome.violation().is_some()) {

@@ -1,6 +1,8 @@
 //! The command lines of Go's and Rust's test binaries: how to list their tests and select one.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The name of the scenarios that `squall exec` generates.
 pub(crate) const EXEC_SCENARIO: &str = "exec";
@@ -24,6 +26,13 @@ pub(crate) enum Harness {
     Rust,
 }
 
+/// The numbers of tests, or of their innermost subtests.
+#[derive(Default)]
+pub(crate) struct TestCounts {
+    pub(crate) ran: u64,
+    pub(crate) skipped: u64,
+}
+
 impl Harness {
     /// Recognises a test binary by a string that its harness contains.
     pub(crate) fn detect(program: &Path) -> Option<Harness> {
@@ -34,17 +43,32 @@ impl Harness {
         Some(markers.into_iter().find(|(_, marker)| contains(marker))?.0)
     }
 
+    pub(crate) fn only_lists(self, command: &[String]) -> bool {
+        self.has_flag(command, "list")
+    }
+
+    /// Returns false for a command that lists tests, measures benchmarks or fuzzes.
+    pub(crate) fn runs_tests(self, command: &[String]) -> bool {
+        !["list", "bench", "fuzz"].iter().any(|name| self.has_flag(command, name))
+    }
+
+    fn has_flag(self, command: &[String], name: &str) -> bool {
+        match self {
+            Harness::Go => take_go_flag(&mut command.to_vec(), name).is_some(),
+            Harness::Rust => command.contains(&format!("--{name}")),
+        }
+    }
+
     /// Returns the command that lists the tests of `command`, or `None` if they cannot run
     /// separately.
     pub(crate) fn list_command(self, command: &[String]) -> Option<Vec<String>> {
         let mut words = command.to_vec();
-        if self == Harness::Rust {
-            let runs_tests = !words.iter().any(|word| word == "--list" || word == "--bench");
-            words.insert(1, "--list".to_string());
-            return runs_tests.then_some(words);
-        }
-        if ["list", "bench", "fuzz"].iter().any(|name| take_go_flag(&mut words, name).is_some()) {
+        if !self.runs_tests(command) {
             return None;
+        }
+        if self == Harness::Rust {
+            words.insert(1, "--list".to_string());
+            return Some(words);
         }
         let pattern = take_go_flag(&mut words, "run").unwrap_or_default();
         let (top, _) = split_go_pattern(&pattern)?;
@@ -69,6 +93,44 @@ impl Harness {
         (self == Harness::Go).then_some("-test.v")
     }
 
+    /// Returns `command`, changed to report skipped tests, unless it already does.
+    pub(crate) fn verbose_command(self, command: &[String]) -> Option<Vec<String>> {
+        let (flag, mut words) = (self.verbose_flag()?, command.to_vec());
+        words.retain(|word| word != "-test.v=false");
+        let is_verbose = words.iter().any(|word| word.split('=').next() == Some(flag));
+        words.insert(1, flag.to_string());
+        (!is_verbose).then_some(words)
+    }
+
+    /// Counts the tests in a verbose output. Returns `None` if that has an unknown format.
+    pub(crate) fn count_tests(self, output: &str) -> Option<TestCounts> {
+        if self == Harness::Rust {
+            let (_, totals) = output.rsplit_once("test result: ")?;
+            let read = |label| totals.split_once(label)?.0.rsplit(' ').next()?.parse::<u64>().ok();
+            let ran = read(" passed;")? + read(" failed;")?;
+            return Some(TestCounts { ran, skipped: read(" ignored;")? });
+        }
+        let mut results = BTreeMap::new();
+        for label in ["--- SKIP: ", "--- PASS: ", "--- FAIL: "] {
+            let names = output.split(label).skip(1).filter_map(|rest| rest.split(' ').next());
+            results.extend(names.map(|name| (name, label == "--- SKIP: ")));
+        }
+        for name in results.clone().into_keys() {
+            name.match_indices('/').for_each(|(end, _)| _ = results.remove(&name[..end]));
+        }
+        let skipped = results.values().filter(|is_skipped| **is_skipped).count() as u64;
+        let ran = if self.has_matched_nothing(output) { 0 } else { results.len() as u64 - skipped };
+        Some(TestCounts { ran, skipped })
+    }
+
+    /// Returns true if the harness itself reports that it has no test to run.
+    pub(crate) fn has_matched_nothing(self, output: &str) -> bool {
+        match self {
+            Harness::Go => output.contains("testing: warning: no tests to run"),
+            Harness::Rust => output.trim_start().starts_with("running 0 tests"),
+        }
+    }
+
     /// Returns true if the verbose output of a successful command shows that `test` ran. If `test`
     /// is `None`, any test counts.
     pub(crate) fn has_passed(self, test: Option<&str>, output: &str) -> bool {
@@ -76,8 +138,7 @@ impl Harness {
             // A parent test passes even if the pattern selects none of its subtests.
             Harness::Go => {
                 let name = test.map(|name| format!("{name} (")).unwrap_or_default();
-                let has_no_tests = output.contains("testing: warning: no tests to run");
-                output.contains(&format!("--- PASS: {name}")) && !has_no_tests
+                output.contains(&format!("--- PASS: {name}")) && !self.has_matched_nothing(output)
             }
             Harness::Rust => {
                 output.contains("test result: ok.") && !output.contains("result: ok. 0 passed;")
@@ -145,6 +206,35 @@ pub(crate) fn redirect_go_outputs(command: &mut Vec<String>) -> Vec<(PathBuf, Pa
         outputs.push(("_artifacts".into(), directory.join("_artifacts")));
     }
     outputs
+}
+
+/// Returns true if `command` has the flag that `go test` passes to every test binary.
+pub(crate) fn is_from_go_test(command: &[String]) -> bool {
+    command.iter().any(|word| word == "-test.paniconexit0")
+}
+
+/// Returns the `-timeout` of `go test`, if that enforces one on `command`.
+pub(crate) fn go_timeout(command: &[String]) -> Option<Duration> {
+    if !is_from_go_test(command) || !Harness::Go.runs_tests(command) {
+        return None;
+    }
+    let text = take_go_flag(&mut command.to_vec(), "timeout")?;
+    let is_numeric = |char: char| char.is_ascii_digit() || char == '.';
+    let numbers = text.split(|char| !is_numeric(char)).filter(|it| !it.is_empty());
+    let mut seconds = 0.0;
+    for (number, unit) in numbers.zip(text.split(is_numeric).filter(|it| !it.is_empty())) {
+        let scale = match unit {
+            "h" => 3600.0,
+            "m" => 60.0,
+            "s" => 1.0,
+            "ms" => 1e-3,
+            "us" | "µs" => 1e-6,
+            "ns" => 1e-9,
+            _ => return None,
+        };
+        seconds += scale * number.parse::<f64>().ok()?;
+    }
+    Duration::try_from_secs_f64(seconds).ok().filter(|timeout| !timeout.is_zero())
 }
 
 /// Removes every `-test.NAME` with its value, and returns the last value.

@@ -10,6 +10,7 @@ use crate::output::formatting::{
 };
 use crate::output::observations::format_observations;
 use crate::output::program_logs::ProgramLogs;
+use squall_config::programs::Config;
 use squall_engine::fault_points::FaultPointStats;
 use squall_engine::measure::Distribution;
 use squall_engine::monitor::PropertyKind;
@@ -280,7 +281,9 @@ fn format_violation(
         _ => paint.failure("VIOLATED"),
     };
     let Violation { property, event, at, .. } = violation;
-    let mut lines = vec![format!("{head}: {property} at {event}, {at} ms simulated")];
+    let is_test = property == "drivers" && exec_test(&input.run.plan).is_some();
+    let subject = if is_test { "the test" } else { property };
+    let mut lines = vec![format!("{head}: {subject} at {event}, {at} ms simulated")];
     let mut message = violation.sentence.trim().to_string();
     if let Some(location) = input.run.panicked_at.as_ref().filter(|_| property == "panic") {
         message = format!("{message}, at {location}");
@@ -527,12 +530,20 @@ pub(crate) fn format_heading(
     is_shrunk: bool,
 ) -> String {
     let seed = format_changed_seed(plan, origin, is_shrunk);
+    let seed = seed.unwrap_or_else(|| format!("seed {}", plan.seed));
+    if let Some(test) = exec_test(plan) {
+        return format!("{seed} · {scenario_name} · {test}");
+    }
     format!(
-        "{} · {scenario_name} · {} · {}",
-        seed.unwrap_or_else(|| format!("seed {}", plan.seed)),
+        "{seed} · {scenario_name} · {} · {}",
         format_participants(&plan.cluster),
         format_fault_and_recovery_phases(plan)
     )
+}
+
+/// Returns the name of the test, if the plan comes from `squall exec`.
+pub(crate) fn exec_test(plan: &Plan) -> Option<String> {
+    Some(Config::of_plan(plan)?.drivers.into_iter().find(|it| it.exec)?.name)
 }
 
 /// Formats both seeds of a plan whose seed differs from that of its origin, such as `seed 717

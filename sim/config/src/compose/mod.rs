@@ -53,6 +53,8 @@ pub enum Runtime {
     Images,
     /// Images, at least one of which has Antithesis test templates.
     Harness,
+    /// Images that serve the tests of `squall exec`. They get no faults or checks by default.
+    Services,
     LocalPrograms,
 }
 
@@ -106,7 +108,7 @@ pub fn translate(
             .any(|it| it.name == services[index].name && it.condition == Condition::Completed);
         let service = &mut services[index];
         let launch = match runtime {
-            Runtime::Images | Runtime::Harness => {
+            Runtime::Images | Runtime::Harness | Runtime::Services => {
                 kind::launch_image(service, &project.name, remarks)
             }
             Runtime::LocalPrograms => local::launch(service, remarks),
@@ -160,6 +162,13 @@ fn default_scenario(
     }
     let mut scenario = Node::new(&start, Value::Map(Vec::new()));
     parts.into_iter().for_each(|part| overlay(&mut scenario, part));
+    if runtime == Runtime::Services {
+        scenario.remove("checks");
+        if overrides.is_none_or(|it| it.get("chaos").or(it.get("faults")).is_none()) {
+            scenario.remove("chaos");
+            scenario.remove("scenario");
+        }
+    }
     // Remove the default client count if operations are declared: each run then draws its own.
     if let Some(config) = overrides.and_then(|it| it.get("config"))
         && config.get("operations").or(config.get("operations_from")).is_some()

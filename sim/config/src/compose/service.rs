@@ -253,9 +253,12 @@ fn read_ports(entries: Vec<Node>) -> Result<(Vec<u16>, BTreeMap<u16, u16>), Comp
             ports.push(port);
             let host = host.as_deref().or(mapping.rsplit(':').nth(1));
             let host = host.and_then(|range| range.split('-').next()?.parse().ok());
-            host_ports.extend(host.filter(|host| *host != port).map(|host| (host, port)));
+            host_ports.extend(host.map(|host| (host, port)));
         }
     }
+    // A port that is published only under its own number needs no entry.
+    let all = host_ports.clone();
+    host_ports.retain(|_, port| all.iter().any(|(host, other)| other == port && host != port));
     Ok((ports, host_ports))
 }
 

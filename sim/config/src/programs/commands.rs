@@ -69,6 +69,11 @@ pub struct Driver {
     #[serde(default, skip_serializing_if = "super::is_default")]
     #[doc(hidden)]
     pub test: bool,
+    /// Marks the command of `squall exec`. It reaches published ports on `localhost`, in place of
+    /// squall's own requests. With `start = "shared"`, the other nodes have one boot for all seeds.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    #[doc(hidden)]
+    pub exec: bool,
     /// How long the command may take. Default: until 60s after `scenario.duration`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within: Option<NonZeroSpan>,
@@ -108,6 +113,13 @@ pub fn select_nodes(on: &str, roster: &Roster) -> Vec<NodeId> {
     match roster.find(on) {
         Some(node) if !node.is_client() => vec![node],
         _ => initial_nodes_of(on, roster).collect(),
+    }
+}
+
+impl super::Config {
+    /// Returns the node that runs the command of `squall exec`.
+    pub fn exec_node(&self, roster: &Roster) -> Option<NodeId> {
+        select_nodes(&self.drivers.iter().find(|it| it.exec)?.on, roster).first().copied()
     }
 }
 

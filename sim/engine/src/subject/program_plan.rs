@@ -65,6 +65,8 @@ plan_keys! {
     ComparesRecovery = "compares_recovery",
     /// The requests that replace the workload, and are compared with sequential runs.
     Experiment = "experiment",
+    /// Set if a thread that loops in a virtual machine waits for the stalled threads.
+    ReleasesStalls = "releases_stalls",
     /// A [`DelayScript`].
     DelayScript = DelayScript::KEY,
 }

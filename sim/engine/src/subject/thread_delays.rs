@@ -31,6 +31,13 @@ pub struct ThreadDelay {
     pub fault: Option<u32>,
     /// The thread's stack, innermost frame first, if stacks were requested.
     pub stack: Vec<String>,
+    /// The innermost frame of `stack` that is outside the language's standard library.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_frame: Option<String>,
+    /// The node's threads that ran during the delay, if stacks were requested. Each has the first
+    /// few places that it passed, in the form of `own_frame`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub meanwhile: Vec<(String, Vec<String>)>,
 }
 
 /// The value of [`DelayScript::KEY`] in the `plan.config` of real programs. It makes the run report

@@ -67,7 +67,9 @@ impl ExternalClient {
             }
         }
         let mut sidecars = Vec::new();
-        for (kind, program) in &config.programs {
+        // Under `squall exec`, the tests are the users of the ports.
+        let probed = config.exec_node(roster).is_none().then_some(&config.programs);
+        for (kind, program) in probed.into_iter().flatten() {
             for node in initial_nodes_of(kind, roster) {
                 if let Some(service) = &program.sidecar_of {
                     sidecars.extend(initial_nodes_of(service, roster).next().map(|it| (node, it)));

@@ -42,6 +42,10 @@ pub(super) fn warning(
         let sentence = "there was no traffic, and no client, command or assertion checked anything";
         (Waiver::NoPackets, sentence.to_string())
     } else if run.cluster().has_finished_driver() {
+        // A test of `squall exec` need not use the services.
+        if run.exec_node.is_some() {
+            return None;
+        }
         let problem = describe_failed_load(run, config, table)?;
         (Waiver::NoSuccessfulRequests, format!("no request of the drivers succeeded: {problem}"))
     } else {

@@ -101,14 +101,16 @@ pub(crate) fn report_crash(run: &Run, outcome: &mut Outcome) -> Vec<String> {
 }
 
 /// Adds the stacks of blocked threads to the message of a timeout violation. Applies only if the
-/// run has no programs, just commands such as drivers.
+/// run has no programs, just commands such as drivers, or to the node of `squall exec`.
 pub(crate) fn report_blocked(run: &Run, config: &Config, outcome: &mut Outcome) {
     let Ending::Violated(violation) = &mut outcome.ending else { return };
-    if violation.reason != "timeout" || config.programs.values().any(Program::may_have_command) {
+    let has_programs = config.programs.values().any(Program::may_have_command);
+    if violation.reason != "timeout" || has_programs && run.exec_node.is_none() {
         return;
     }
     let mut places: Vec<String> = Vec::new();
-    for node in run.roster.nodes().filter(|node| run.machine(*node).is_booted()) {
+    let nodes = run.roster.nodes().filter(|node| run.exec_node.is_none_or(|it| it == *node));
+    for node in nodes.filter(|node| run.machine(*node).is_booted()) {
         let mut request = run.machine(node).new_request();
         request.wants_stacks = true;
         let stacks = run.request_unobserved(&request).stacks;

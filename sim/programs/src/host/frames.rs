@@ -48,6 +48,16 @@ pub(super) fn innermost_function(stack: &[Frame]) -> Option<&str> {
     Some(&function[..end.unwrap_or(function.len())])
 }
 
+/// Formats the innermost frame that is neither in a runtime nor in Go's standard library.
+pub(super) fn format_own_frame(stack: &[Frame]) -> Option<String> {
+    let path = |frame: &Frame| frame.source.as_ref().map(|it| it.path.clone()).unwrap_or_default();
+    // Every goroutine's outermost frame shows where the standard library is.
+    let outermost = stack.last().map(path).unwrap_or_default();
+    let root = outermost.rsplit_once("/runtime/").map(|(root, _)| root);
+    let is_standard = |path: String| path.starts_with(root.unwrap_or("sync/"));
+    stack.iter().find(|it| !is_runtime(it) && !is_standard(path(it))).map(Frame::to_string)
+}
+
 /// Collapses recursion: a cycle of frames that occurs three or more times in a row is listed once.
 pub(super) fn fold_recursion(mut frames: &[String]) -> Vec<String> {
     const MAX_CYCLE: usize = 8;

@@ -83,7 +83,16 @@ impl Interleaving {
             delay.nth_in_thread = reported.nth_in_thread;
             (delay.stall_ns, delay.fault) = (reported.stall, reported.fault);
             delay.stack = super::frames::abridge(&reported.stack);
+            delay.own_frame = super::frames::format_own_frame(&reported.stack);
             self.delays.push(delay);
+        }
+        for (index, other) in response.overtakers.drain(..) {
+            let (name, boot) = (roster.name(node), self.boots.get(&node).copied());
+            let mut delays =
+                self.delays.iter_mut().filter(|it| it.node == name && Some(it.boot) == boot);
+            if let Some(delay) = delays.nth(index) {
+                add_overtaker(delay, &other);
+            }
         }
     }
 
@@ -106,6 +115,19 @@ impl Interleaving {
             warnings.push(ProtocolWarning { reason, sentence, event, at: Time::ZERO, times: 1 });
         }
         warnings
+    }
+}
+
+fn add_overtaker(delay: &mut ThreadDelay, other: &ipc::ThreadDelay) {
+    const PLACES_MAX: usize = 4;
+    let thread = format!("thread {} ({})", other.thread, other.thread_name);
+    let place = super::frames::format_own_frame(&other.stack);
+    match delay.meanwhile.iter_mut().find(|(known, _)| *known == thread) {
+        Some((_, places)) if places.len() < PLACES_MAX => {
+            places.extend(place.filter(|place| !places.contains(place)));
+        }
+        Some(_) => {}
+        None => delay.meanwhile.push((thread, Vec::from_iter(place))),
     }
 }
 

@@ -162,6 +162,9 @@ impl NetworkFaults {
             }
         }
         rules.groups = run.containers.borrow().network_groups(addresses);
+        if run.exec_node == Some(node) {
+            rules.published = addresses.host_ports();
+        }
         rules.fixed_addresses = addresses.fixed();
         rules.unreachable.clone_from(&addresses.unreachable);
         rules.hosts = stale.cloned().unwrap_or_else(|| hosts_file(&run.roster, addresses));

@@ -5,7 +5,7 @@
 //! output and failures are reported at the node's first event.
 
 use super::Run;
-use crate::config::{Client, Config, kind_of};
+use crate::config::{Client, Config, Start, kind_of};
 use crate::process::{Now, Supervisor};
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
@@ -58,6 +58,11 @@ pub(crate) fn run(
     for node in run.roster.nodes().filter(|node| !run.roster.is_spare(*node)) {
         let program = config.programs.get(kind_of(node, &run.roster)).cloned().unwrap_or_default();
         let name = format!("{} before time 0", run.roster.name(node));
+        let seed = match run.exec_node {
+            Some(tester) if tester == node => plan.seed,
+            Some(_) if config.start == Start::Shared => 0,
+            _ => seed,
+        };
         let mut random = Stream::named(seed, StreamKind::Node, &name);
         run.machine(node).boot_in_prelude(&mut random);
         let mut supervisor = Supervisor::new(node, program);

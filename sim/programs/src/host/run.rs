@@ -66,6 +66,8 @@ pub(crate) struct Run {
     pub(crate) has_chaos: bool,
     pub(crate) log_patterns: Rc<LogPatterns>,
     pub(crate) has_prelude: bool,
+    /// The node that runs the command of `squall exec`.
+    pub(crate) exec_node: Option<NodeId>,
     /// Whether each file change counts as a step of its node, so that a fault can begin before it.
     pub(crate) has_change_steps: bool,
     /// Whether the engine measures the time under faults. It does so only for
@@ -168,6 +170,7 @@ impl Run {
             has_chaos: plan.faults.iter().any(|fault| fault.name.starts_with(CHAOS_PREFIX)),
             log_patterns: Rc::default(),
             has_change_steps,
+            exec_node: config.exec_node(&roster),
             has_prelude: config.start != Start::Boot,
             measures_fault_time: plan.checks.wait_for_ready == Some(true),
             allows_exits: plan.checks.allow.contains(&Waiver::UnexpectedExit),
@@ -285,7 +288,9 @@ impl Run {
     /// Sends a request to the tracer. Once the run has recorded an error, this returns an empty
     /// response.
     pub(super) fn request(&self, request: &Request) -> Response {
-        if self.handles.job.as_ref().is_some_and(|job| job.is_cancelled()) {
+        if self.handles.job.as_ref().is_some_and(|job| job.is_cancelled())
+            || self.handles.console_tap.as_ref().is_some_and(|tap| tap.state().is_cancelled)
+        {
             self.error.get_or_init(|| PlanError("the run was cancelled".to_string()));
         }
         if self.error.get().is_some() {
@@ -293,6 +298,9 @@ impl Run {
         }
         let node = NodeId::node(request.node);
         self.hang_info.node.store(node.index(), Ordering::Relaxed);
+        let is_tapped = self.exec_node.is_none_or(|it| it == node);
+        let console = if is_tapped { self.handles.console_tap.as_ref() } else { None };
+        console.inspect(|tap| super::console::record_request(tap, request));
         let result = self.tracer.borrow_mut().request(request);
         let mut response = result.unwrap_or_else(|error| {
             self.record_tracer_error(node, &error);
@@ -301,7 +309,7 @@ impl Run {
         if let Some(tap) = &mut *self.command_tap.borrow_mut() {
             tap.intercept(node, &mut response);
         }
-        self.handles.console_tap.iter().for_each(|tap| super::console::record(tap, &response));
+        console.inspect(|tap| super::console::record(tap, &response));
         if !(response.exits.is_empty() && response.processes.is_empty()) {
             self.exit_delay.set(response.exit_delay);
         }

@@ -21,6 +21,7 @@ pub(crate) struct TracerOptions {
     pub(crate) has_name_server: bool,
     pub(crate) shuffles_addresses: bool,
     pub(crate) continues_after_assertions: bool,
+    pub(crate) releases_stalls: bool,
     pub(crate) compares_recovery: bool,
     /// The duration of the run before it was shrunk.
     pub(crate) original_duration: Option<Span>,
@@ -39,6 +40,7 @@ pub(super) fn tracer_settings(
     let kinds: Vec<KindSpec> = plan.faults.iter().map(|fault| fault.spec().kind).collect();
     settings.syscall_log.clone_from(&options.syscall_log);
     settings.shuffles_addresses = options.shuffles_addresses;
+    settings.releases_stalls = options.releases_stalls;
     settings.has_name_faults = options.has_name_server
         || kinds.iter().any(|kind| matches!(kind, KindSpec::Address(_) | KindSpec::Dns(_)));
     settings.tcp.idle_timeout = plan.network.idle_timeout().map(Span::as_nanos);

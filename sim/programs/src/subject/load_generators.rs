@@ -18,7 +18,7 @@ pub(super) fn spare_declared(scenario: &mut Scenario, config: &Config) -> bool {
         return false;
     }
     for (kind, program) in &config.programs {
-        let runs_test = config.drivers.iter().any(|it| it.test && it.on == *kind);
+        let runs_test = config.drivers.iter().any(|it| (it.test || it.exec) && it.on == *kind);
         if program.test || runs_test && !program.may_have_command() {
             scenario.budget.spare(kind);
         }

@@ -51,6 +51,7 @@ impl SplitPlan {
                 PlanKey::ContinuesAfterAssertions,
             )?,
             compares_recovery: take_key(&mut plan.config, PlanKey::ComparesRecovery)?,
+            releases_stalls: take_key(&mut plan.config, PlanKey::ReleasesStalls)?,
             original_duration: take_key(&mut plan.config, PlanKey::OriginalDuration)?,
         };
         let delay_script = take_key(&mut plan.config, PlanKey::DelayScript)?;
@@ -82,6 +83,9 @@ impl SplitPlan {
 pub(super) fn add_defaults(table: &mut Value, scenario: &Scenario, config: &Config) {
     if find_name_fault(scenario).is_some() || config.programs.values().any(Program::has_image) {
         table[PlanKey::NameServer.name()] = true.into();
+    }
+    if config.programs.values().any(|program| program.limits.stall_sync.is_some()) {
+        table[PlanKey::ReleasesStalls.name()] = true.into();
     }
     table[PlanKey::ComparesRecovery.name()] = true.into();
     table[PlanKey::ShufflesAddresses.name()] = true.into();

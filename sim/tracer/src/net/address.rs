@@ -119,7 +119,7 @@ impl Stack {
         Ok((from, to))
     }
 
-    fn bound_to(&self, protocol: Protocol, port: u16) -> impl Iterator<Item = SocketId> {
+    pub(super) fn bound_to(&self, protocol: Protocol, port: u16) -> impl Iterator<Item = SocketId> {
         let range = (protocol, port, SocketId(0))..=(protocol, port, SocketId(u64::MAX));
         self.ports.range(range).map(|&(_, _, id)| id)
     }

@@ -3,7 +3,7 @@
 
 use super::sidecars::NetworkGroup;
 use serde::{Deserialize, Serialize};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 /// What a fault does to a TCP connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +64,9 @@ pub struct NetworkRules {
     /// The nodes that share a network namespace.
     #[doc(hidden)]
     pub groups: Vec<NetworkGroup>,
+    /// TCP ports of the loopback interface, each with the server that gets its connections.
+    #[doc(hidden)]
+    pub published: Vec<(u16, SocketAddrV4)>,
     /// Explicitly configured node addresses. They may lie outside 10.0.0.0/8, or inside the client
     /// range 10.1.0.0/16.
     pub fixed_addresses: Vec<Ipv4Addr>,

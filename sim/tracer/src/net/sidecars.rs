@@ -1,6 +1,7 @@
-//! Imitates a network namespace that several nodes share, by translating addresses.
+//! Imitates a network namespace that several nodes share, and published ports, by translating
+//! addresses.
 
-use super::{Protocol, Stack};
+use super::{Protocol, SocketId, Stack};
 use serde::{Deserialize, Serialize};
 use std::net::{Ipv4Addr, SocketAddrV4};
 
@@ -30,8 +31,25 @@ impl Stack {
             && self.group_of(self.address).is_some_and(|group| group.members.contains(&address))
     }
 
-    /// Redirects a destination within a sidecar group to the member that has bound its port.
+    fn is_unbound_on_loopback(&self, protocol: Protocol, to: SocketAddrV4) -> bool {
+        protocol == Protocol::Tcp
+            && (to.ip().is_loopback() || to.ip().is_unspecified())
+            && self.bound_to(protocol, to.port()).next().is_none()
+    }
+
+    /// Returns true if `to` is a TCP port of the loopback interface that leads nowhere.
+    pub(crate) fn is_closed_port(&self, id: SocketId, to: SocketAddrV4) -> bool {
+        let protocol = self.sockets[id].protocol;
+        self.is_unbound_on_loopback(protocol, self.forward(protocol, to))
+    }
+
+    /// Redirects a published port to its server, and a destination within a sidecar group to the
+    /// member that has bound its port.
     pub(super) fn forward(&self, protocol: Protocol, to: SocketAddrV4) -> SocketAddrV4 {
+        let to = match self.published.iter().find(|(port, _)| *port == to.port()) {
+            Some((_, server)) if self.is_unbound_on_loopback(protocol, to) => *server,
+            _ => to,
+        };
         let Some(group) = self.group_of(*to.ip()) else { return to };
         let ports = if protocol == Protocol::Tcp { &group.tcp } else { &group.udp };
         let owner = ports.iter().find(|owner| owner.port() == to.port());

@@ -83,6 +83,8 @@ pub(crate) struct Stack {
     /// See [`NetworkRules::unreachable`].
     pub(super) unreachable: Vec<Ipv4Addr>,
     pub(super) groups: Vec<NetworkGroup>,
+    /// See [`NetworkRules::published`].
+    pub(super) published: Vec<(u16, SocketAddrV4)>,
     pub(super) settings: TcpSettings,
     pub(super) random: Random,
     seed: u64,
@@ -127,6 +129,7 @@ impl Stack {
             fixed_addresses: Vec::new(),
             unreachable: Vec::new(),
             groups: Vec::new(),
+            published: Vec::new(),
             // `retransmit` and `max_in_flight` must be at least 1. A zero timeout would make the
             // timer fire forever, and a zero limit would prevent all sending.
             settings: TcpSettings {
@@ -181,6 +184,7 @@ impl Stack {
         self.fixed_addresses = rules.fixed_addresses;
         self.unreachable = rules.unreachable;
         self.groups = rules.groups;
+        self.published = rules.published;
     }
 
     pub(crate) fn take_fault_events(&mut self) -> Vec<NetworkEvent> {

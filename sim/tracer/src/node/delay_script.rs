@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 
 /// A placeholder thread id in a [`ScriptState`] key. That key counts the visits of all threads.
 const ANY_THREAD: i32 = 0;
+/// The most reports about one thread during one delay of another.
+const OVERTAKER_REPORTS_MAX: usize = 32;
 
 /// A place at which a thread can be delayed. Syscalls are given by number.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +49,11 @@ struct Counter {
 
 /// The visit counters since the last boot, keyed by site description and thread id.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ScriptState(BTreeMap<(String, i32), Counter>);
+pub(super) struct ScriptState {
+    counters: BTreeMap<(String, i32), Counter>,
+    /// The number of delays that were reported with their stacks.
+    reported: usize,
+}
 
 impl ScriptState {
     pub(super) fn new(boot: &Boot) -> ScriptState {
@@ -62,7 +68,8 @@ impl ScriptState {
             } else {
                 (ANY_THREAD, delay.nth_in_node)
             };
-            let listed = &mut state.0.entry((delay.place.clone(), thread)).or_default().listed;
+            let listed =
+                &mut state.counters.entry((delay.place.clone(), thread)).or_default().listed;
             let index = listed.partition_point(|(other, _)| *other < nth);
             listed.insert(index, (nth, delay.stall.map_or(Delay::Preempt, Delay::Stall)));
         }
@@ -71,7 +78,8 @@ impl ScriptState {
 
     /// Counts a visit to `place`. Returns the visit's number, and the script's delay for it if any.
     fn pass(&mut self, place: &str, thread: i32) -> (u64, Option<Delay>) {
-        let Counter { passes, listed } = self.0.entry((place.to_string(), thread)).or_default();
+        let Counter { passes, listed } =
+            self.counters.entry((place.to_string(), thread)).or_default();
         *passes += 1;
         let index = listed.binary_search_by_key(passes, |(nth, _)| *nth);
         (*passes, index.ok().map(|index| listed[index].1))
@@ -88,6 +96,7 @@ impl Node {
         is_shuffle: bool,
         drawn: Option<Delay>,
     ) -> Option<Delay> {
+        self.report_overtaker(tid, true);
         let Some(script) = &self.boot.delay_script else { return drawn };
         let place = self.describe_site(site) + if is_shuffle { " (shuffled)" } else { "" };
         let (nth_in_node, for_node) = self.script_state.pass(&place, ANY_THREAD);
@@ -109,10 +118,36 @@ impl Node {
         let Some(script) = &self.boot.delay_script else { return };
         delay.thread = tid.0;
         if script.has_stacks {
+            self.thread_mut(tid).overtakers = Some((self.script_state.reported, Vec::new()));
+            self.script_state.reported += 1;
             delay.thread_name = self.thread_name(tid);
             delay.stack = stack_of(&self.threads[&tid].tracee);
         }
         self.response.delays.push(delay);
+    }
+
+    /// If the script asks for stacks, reports that `tid` runs while other threads are delayed.
+    pub(super) fn report_overtaker(&mut self, tid: Tid, is_at_site: bool) {
+        if !self.boot.delay_script.as_ref().is_some_and(|script| script.has_stacks) {
+            return;
+        }
+        let limit = if is_at_site { OVERTAKER_REPORTS_MAX } else { 1 };
+        for delayed in self.delayed_threads() {
+            if let Some((index, reported)) = &mut self.thread_mut(delayed).overtakers
+                && reported.iter().filter(|it| **it == tid).count() < limit
+            {
+                reported.push(tid);
+                let (index, thread_name) = (*index, self.thread_name(tid));
+                let stack = stack_of(&self.threads[&tid].tracee);
+                let record =
+                    ThreadDelay { thread: tid.0, thread_name, stack, ..Default::default() };
+                self.response.overtakers.push((index, record));
+            }
+        }
+    }
+
+    pub(super) fn delayed_threads(&self) -> Vec<Tid> {
+        self.threads.iter().filter(|(_, it)| it.is_delayed).map(|(tid, _)| *tid).collect()
     }
 
     fn describe_site(&self, site: Site) -> String {

@@ -67,6 +67,12 @@ pub(crate) struct Thread {
     pub(super) passes: Passes,
     /// How many times the thread has passed a site in a polling loop since it last blocked.
     pub(super) site_polls: u64,
+    /// The iterations of possible spin loops during other threads' delays, since it last blocked.
+    pub(super) spins: u64,
+    /// Set from a preemption or stall until the thread runs again.
+    pub(super) is_delayed: bool,
+    /// During a reported delay: its index, and the thread of each of its `Response::overtakers`.
+    pub(super) overtakers: Option<(usize, Vec<Tid>)>,
     /// When the tracer first stalled the thread, on the run's clock. Reset when the thread blocks.
     pub(super) stalled_since: Option<u64>,
     pub(super) draws: DrawCounts,
@@ -91,6 +97,7 @@ impl Thread {
             draws: self.draws.clone(),
             closing: Closing::default(),
             pending_log_entry: self.pending_log_entry.clone(),
+            overtakers: self.overtakers.clone(),
             ..*self
         })
     }
@@ -111,6 +118,9 @@ impl Thread {
             is_overworked: false,
             passes: Passes::default(),
             site_polls: 0,
+            spins: 0,
+            is_delayed: false,
+            overtakers: None,
             stalled_since: None,
             draws: DrawCounts::default(),
             delayed_at: None,

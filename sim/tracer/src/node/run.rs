@@ -87,6 +87,8 @@ impl Node {
         debug_assert_eq!(self.threads[&tid].suspension, None, "{tid:?} runs while suspended");
         let (pid, mut turn) = (self.threads[&tid].pid, Turn::default());
         interrupts::set_last_syscall(self.threads[&tid].last_syscall);
+        let thread = self.thread_mut(tid);
+        (thread.is_delayed, thread.overtakers) = (false, None);
         self.write_cpu_to_clock_page(tid);
         let polling = self.threads[&tid].polling;
         if let Some(page) = &self.clock_page
@@ -126,7 +128,8 @@ impl Node {
             return Ok(());
         }
         turn.was_active = true;
-        self.begin_due_round(tid)?;
+        self.report_overtaker(tid, false);
+        self.rearm_sync_sites(tid)?;
         loop {
             let stop = match turn.unhandled_stop.take() {
                 Some(stop) => stop,

@@ -3,6 +3,9 @@
 //!
 //! A breakpoint costs as much as a syscall, so a site loses its breakpoint after a few passes,
 //! until the next round. That does not depend on which stalls a delay script keeps.
+//!
+//! A thread that spins until a stalled one continues would stop the clock. The sites of possible
+//! spin loops therefore have their breakpoints during every stall, and can end it.
 
 use super::Node;
 use super::delay_script::Site;
@@ -10,6 +13,7 @@ use super::dispatch::Flow;
 use super::preemption::Delay;
 use super::process::Tid;
 use super::run::Turn;
+use super::scheduler::{Interruption, Wait};
 use crate::arch::{BREAKPOINT, CodeUnit};
 use crate::ipc::Boot;
 use crate::ptrace::Failure;
@@ -32,6 +36,10 @@ const EXCLUSIVE_WINDOW: u64 = 32;
 const PASSES_PER_EXCLUSIVE_STALL: u64 = 6;
 /// The length of a round, as a multiple of the longest stall.
 const ROUND_STALLS: u64 = 100;
+/// A thread ends the stalls of the others after this many [`SyncSite::iterations`].
+const SPINS_MAX: u64 = 256;
+/// That thread then sleeps for the longest stall divided by this, and no new stall begins.
+const RELEASE_DIVISOR: u64 = 10;
 
 #[derive(Clone, Copy, Debug)]
 struct ArmedSite {
@@ -56,6 +64,10 @@ pub(super) struct ArmedSites {
     next_round: Option<u64>,
     /// The monotonic time at which the latest exclusive stall ends.
     stalled_until: u64,
+    /// The addresses of the sites in possible spin loops that have lost their breakpoints.
+    idle_loops: Vec<u64>,
+    /// Whether the process has loaded a JVM without symbols, whose spinning threads pass no site.
+    is_exempt: bool,
 }
 
 /// Returns true if all programs and libraries are searched for sites, rather than only Go code.
@@ -104,16 +116,23 @@ impl Node {
         }
         let (thread, boot) = (&self.threads[&tid], &self.boot);
         let process = self.processes.get_mut(&thread.pid).expect("a live thread has a process");
-        let all = &mut process.sync_sites.all;
+        let ArmedSites { all, is_exempt, .. } = &mut process.sync_sites;
+        let releases = self.shared.settings.releases_stalls && boot.preemption.sync_stall > 0;
         all.retain(|armed| !range.contains(&armed.address));
         let code = ProcessCode::read(thread.tracee.host_tid).private_within(range);
         let policy = Policy::of(boot);
         for mapping in code.mappings() {
-            for mut site in code.sync_sites(mapping, !searches_all_files(boot)) {
+            let sites = code.sync_sites(mapping, !searches_all_files(boot));
+            *is_exempt |= releases
+                && mapping.path.ends_with("/libjvm.so")
+                && sites.iter().all(|site| site.can_stall);
+            for mut site in sites {
                 let mut random = Random::keyed(&[boot.seed, STREAM, site.offset]);
-                let window = policy.draw_window(mapping, &mut random);
-                site.is_poll |= boot.preemption.yields_at_all_sites;
-                if (window > 0 || site.is_poll)
+                let window =
+                    if site.can_stall { policy.draw_window(mapping, &mut random) } else { 0 };
+                site.is_poll |= site.can_stall && boot.preemption.yields_at_all_sites;
+                site.iterations *= u64::from(releases);
+                if (window > 0 || site.is_poll || site.iterations > 0)
                     && let Some(address) = mapping.address_of(site.offset)
                     && let original = thread.tracee.replace_code(address, BREAKPOINT)?
                     && original != BREAKPOINT
@@ -128,20 +147,36 @@ impl Node {
     }
 
     /// If the thread's process is due for a new round, rearms the sites whose window is used up.
-    pub(super) fn begin_due_round(&mut self, tid: Tid) -> Result<(), Failure> {
+    /// If another thread is delayed, rearms those in possible spin loops.
+    pub(super) fn rearm_sync_sites(&mut self, tid: Tid) -> Result<(), Failure> {
         let (thread, now) = (&self.threads[&tid], self.clock.monotonic);
         let process = self.processes.get_mut(&thread.pid).expect("a live thread has a process");
-        let ArmedSites { all, next_round, .. } = &mut process.sync_sites;
-        if next_round.take_if(|start| *start <= now).is_none() {
+        let ArmedSites { all, next_round, idle_loops, .. } = &mut process.sync_sites;
+        let is_due = next_round.take_if(|start| *start <= now).is_some();
+        let may_spin = !idle_loops.is_empty() && self.threads.values().any(|it| it.is_delayed);
+        if !is_due && !may_spin {
             return Ok(());
         }
+        let loops = if may_spin { std::mem::take(idle_loops) } else { Vec::new() };
         // The tracer does not track `munmap`, so check that each site is still mapped.
         let code = ProcessCode::read(thread.tracee.host_tid);
-        for armed in all.iter_mut().filter(|armed| armed.left == 0 && armed.window > 0) {
+        let rearm = |armed: &ArmedSite| {
             let mut files = code.mappings().iter().filter(|mapping| mapping.has_file());
-            if files.any(|file| file.address_of(armed.site.offset) == Some(armed.address)) {
-                armed.left = armed.window;
-                thread.tracee.replace_code(armed.address, BREAKPOINT)?;
+            if !files.any(|file| file.address_of(armed.site.offset) == Some(armed.address)) {
+                return Ok(false);
+            }
+            thread.tracee.replace_code(armed.address, BREAKPOINT).map(|_| true)
+        };
+        for address in loops {
+            if let Ok(index) = all.binary_search_by_key(&address, |armed| armed.address) {
+                rearm(&all[index])?;
+            }
+        }
+        if is_due {
+            for armed in all.iter_mut().filter(|armed| armed.left == 0 && armed.window > 0) {
+                if rearm(armed)? {
+                    armed.left = armed.window;
+                }
             }
         }
         Ok(())
@@ -170,15 +205,40 @@ impl Node {
         if flow == Flow::Continue && site.is_poll && !was_delayed {
             flow = self.pass_poll_site(tid);
         }
+        let may_spin = site.iterations > 0 && !self.delayed_threads().is_empty();
+        if flow == Flow::Continue && may_spin && !was_delayed {
+            flow = self.count_spins(tid, site.iterations);
+        }
         let thread = self.thread_mut(tid);
-        if left == u64::from(is_counted) && !site.is_poll {
+        if left == u64::from(is_counted) && !site.is_poll && !may_spin {
             thread.tracee.replace_code(address, original)?;
+            if site.iterations > 0 {
+                self.process_mut(pid).sync_sites.idle_loops.push(address);
+            }
         } else if flow == Flow::EndTurn {
             thread.delayed_at = Some(address);
         } else {
             turn.unhandled_stop = thread.tracee.step_over_breakpoint(address, original)?;
         }
         Ok(flow)
+    }
+
+    /// Counts iterations of a loop that may be waiting for a delayed thread. After enough of them,
+    /// the delayed threads continue and this one sleeps.
+    fn count_spins(&mut self, tid: Tid, iterations: u64) -> Flow {
+        self.thread_mut(tid).spins += iterations;
+        if self.threads[&tid].spins < SPINS_MAX {
+            return Flow::Continue;
+        }
+        self.scheduler.wake_in_order(self.delayed_threads());
+        let nanos = self.boot.preemption.sync_stall.div_ceil(RELEASE_DIVISOR);
+        let end = self.clock.monotonic.saturating_add(nanos);
+        self.process_mut(self.threads[&tid].pid).sync_sites.stalled_until = end;
+        // This thread may hold a spin lock too, so its sleep counts as a delay.
+        let thread = self.thread_mut(tid);
+        (thread.spins, thread.is_delayed) = (0, true);
+        self.sleep(tid, nanos, Wait::new(Interruption::Never));
+        Flow::EndTurn
     }
 
     /// Counts a pass through a site, and decides at random whether it stalls. If stalls may
@@ -196,7 +256,7 @@ impl Node {
             sites.next_round.get_or_insert(now.saturating_add(round));
         }
         let mut random = Random::keyed(&[seed, STREAM, site.offset, passes]);
-        let drawn = if is_alone || now < sites.stalled_until {
+        let drawn = if is_alone || sites.is_exempt || now < sites.stalled_until {
             None
         } else if !is_exclusive {
             (random.below(window + 1) < 2).then(|| Delay::draw_stall(longest, &mut random))

@@ -41,6 +41,12 @@ const GO_EXCLUDED: [&str; 10] = [
 /// operations are calls in unoptimised Rust, and on Arm, where compilers use helper functions.
 const NATIVE_CALLEES: [&str; 6] =
     ["__aarch64_", "pthread_", "sem_post", "sem_wait", "3std4sync", "4sync6atomic"];
+/// The functions that the JVM's interpreter and its first compiler call after every 1,024 and 8,192
+/// iterations of a loop. Their entries are the only fixed code that a spinning Java thread passes.
+const JVM_LOOP_COUNTERS: [&str; 2] =
+    ["_ZN18InterpreterRuntime26frequency_counter_overflowE", "_ZN8Runtime116counter_overflowE"];
+/// The [`SyncSite::iterations`] of those entries. Frequent calls of a method reach them too.
+const JVM_ITERATIONS: u64 = 64;
 
 /// An instruction that may be a site or form a loop.
 #[derive(Clone, Copy, Debug)]
@@ -66,6 +72,9 @@ pub(crate) struct SyncSite {
     pub(crate) offset: u64,
     /// Whether the site is a spin hint, or a `select` with a `default` in a loop.
     pub(crate) is_poll: bool,
+    /// How many iterations of a possible spin loop one pass counts for, or 0 outside such loops.
+    pub(crate) iterations: u64,
+    pub(crate) can_stall: bool,
 }
 
 /// The functions to search in a file, and the calls to look for.
@@ -78,6 +87,8 @@ struct Targets {
     polls: Vec<u64>,
     /// The callees that start or wake a goroutine. The instruction after such a call is a site too.
     wakers: Vec<u64>,
+    /// The addresses of [`JVM_LOOP_COUNTERS`].
+    loop_counters: Vec<u64>,
 }
 
 impl ProcessCode {
@@ -103,13 +114,17 @@ fn find_sites(binary: &Binary) -> Vec<SyncSite> {
     for &Range { start: entry, end } in &targets.functions {
         let operations = code(entry, end).and_then(|code| decode_operations(code, entry));
         let operations = operations.unwrap_or_default();
-        let mut add = |address: u64, is_poll| {
+        let mut add = |address: u64, is_poll, iterations| {
             if address < end && code(address, end).is_some_and(can_have_breakpoint) {
                 let offset = address - start + text_offset;
                 sites.pop_if(|last| last.offset == offset);
-                sites.push(SyncSite { offset, is_poll });
+                let can_stall = !targets.loop_counters.contains(&address);
+                sites.push(SyncSite { offset, is_poll, iterations, can_stall });
             }
         };
+        if targets.loop_counters.contains(&entry) {
+            add(entry, false, JVM_ITERATIONS);
+        }
         for (index, &Operation { address, next, kind }) in operations.iter().enumerate() {
             // Go jumps back to a function's entry after growing the stack, which is no loop.
             let closes_loop = |later: &Operation| match later.kind {
@@ -117,13 +132,17 @@ fn find_sites(binary: &Binary) -> Vec<SyncSite> {
                 _ => false,
             };
             match kind {
-                OperationKind::Atomic => add(address, false),
-                OperationKind::SpinHint => add(address, true),
+                OperationKind::Atomic => {
+                    // A retry loop ends with the next jump, or has its exit there.
+                    let is_retried = operations[index + 1..].iter().take(2).any(closes_loop);
+                    add(address, false, u64::from(is_retried));
+                }
+                OperationKind::SpinHint => add(address, true, 0),
                 OperationKind::Call(callee) if targets.callees.binary_search(&callee).is_ok() => {
                     let is_poll = targets.polls.contains(&callee);
-                    add(address, is_poll && operations[index..].iter().any(closes_loop));
+                    add(address, is_poll && operations[index..].iter().any(closes_loop), 0);
                     if targets.wakers.contains(&callee) {
-                        add(next, false);
+                        add(next, false, 0);
                     }
                 }
                 OperationKind::Call(_) | OperationKind::Jump(_) => {}
@@ -178,5 +197,7 @@ fn native_targets(binary: &Binary) -> Targets {
             functions.push(function.initial_address()..function.end_address());
         }
     }
-    Targets { functions, callees, ..Targets::default() }
+    let loop_counters =
+        binary.find_callees(&|name| JVM_LOOP_COUNTERS.iter().any(|it| name.starts_with(it)));
+    Targets { functions, callees, loop_counters, ..Targets::default() }
 }

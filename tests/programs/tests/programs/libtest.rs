@@ -17,3 +17,7 @@ fn case_passes() {}
 fn unselected() {
     panic!("the filter was lost");
 }
+
+#[test]
+#[ignore]
+fn ignored() {}

@@ -41,6 +41,11 @@ static void *work(void *argument) {
             int before = steps;
             if (steps++ == before + 625) seats = -1;
         }
+    } else if (is("spinlock")) {
+        for (int i = 0; i < 20; i++) {
+            while (atomic_exchange(&is_done, 1)) {}
+            steps++, is_done = 0;
+        }
     } else if (id == 1) {
         usleep(1000);
         is_done = !is("forever");

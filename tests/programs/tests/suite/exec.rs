@@ -2,8 +2,9 @@
 
 use crate::harness::{TRIAL, compiled, create_empty_dir};
 use std::fs;
+use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
 tests![
@@ -22,6 +23,9 @@ tests![
     test_that_a_junit_report_lists_as_skipped_is_not_fixed,
     replay_has_the_same_date_and_size_of_environment,
     bad_options_are_one_error,
+    stalled_owner_of_a_spin_lock_is_released,
+    budget_ends_a_run_that_is_in_progress,
+    failure_is_saved_before_the_search_is_interrupted,
 ];
 
 static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/unit_test.c"));
@@ -88,6 +92,10 @@ fn race_at_an_atomic_is_found_replayed_and_explained() {
     assert_eq!(project.squall(1, &["run", found.repro()]).assert_has("overbooked").err, "");
     let explained = project.squall(0, &["explain", "--no-shrink", found.repro()]);
     explained.assert_has("      work (").assert_has("the shortest stall that still fails");
+    let head = Vec::from_iter(explained.out.lines().take(4)).join("\n");
+    assert!(head.contains(") stalled in work (") && head.contains("meanwhile, thread "), "{head}");
+    let replay = project.squall(1, &["run", found.repro()]).out;
+    assert!(!replay.contains("driver") && !replay.contains("storm"), "{replay}");
     project.squall(0, &["shrink", found.repro(), "--out=../small.json"]);
     project.squall(1, &["run", "../small.json"]).assert_has("overbooked");
 }
@@ -107,9 +115,9 @@ fn spinning_threads_let_time_pass_up_to_a_limit() {
     let project = Project::new("spin");
     assert_eq!(project.squall(0, &["exec", &PROGRAM, "spin"]).out, "done\n");
     project.squall(0, &["exec", "--no-stalls", "--yield-at={sync}", &PROGRAM, "hammer"]);
-    let endless =
-        project.squall(4, &["exec", &format!("{LIMITS}.step_time=1ms"), &PROGRAM, "forever"]);
-    endless.assert_has("without blocking, in work (");
+    let endless = project
+        .squall(4, &["exec", "--seeds=2", &format!("{LIMITS}.step_time=1ms"), &PROGRAM, "forever"]);
+    endless.assert_has("without blocking, in work (").assert_has("no verdict in 2 of 2 runs");
     project.squall(4, &["run", endless.repro()]);
 }
 
@@ -145,6 +153,10 @@ fn rust_tests_continue_after_a_crash_and_a_hang() {
         .assert_has("case_hangs failed in 2 of 2 runs")
         .assert_has("waits in libtest::case_hangs");
     assert!(!output.err.contains("case_passes failed"), "{output:?}");
+    for (filter, warning) in [("typo", "no test of libtest ran"), ("ignored", "skipped (1 test)")] {
+        project.squall(0, &["exec", "--no-stalls", "./libtest", filter]).assert_has(warning);
+    }
+    assert_eq!(project.squall(0, &["exec", "--seeds=2", "./libtest", "--list"]).err, "");
 }
 
 fn repro_can_be_packed_and_its_fix_verified() {
@@ -217,6 +229,9 @@ fn test_that_a_junit_report_lists_as_skipped_is_not_fixed() {
         .squall(1, &["exec", "--no-stalls", "--seeds=2", "--output=out.xml", "sh", "-c", script]);
     found.assert_has("run this before it: ");
     set_result("<skipped/>");
+    project
+        .squall(0, &["exec", "--output=out.xml", "sh", "-c", script])
+        .assert_has("was skipped (1 test)");
     project.squall(4, &["verify", "--for=1ns", found.repro()]).assert_has("does not list a.b");
     set_result("");
     project.squall(4, &["verify", "--for=1ns", found.repro()]).assert_has("time ran out");
@@ -238,9 +253,35 @@ fn bad_options_are_one_error() {
         ("no-such-program", "there is no program no-such-program"),
         ("--output=../x", "--output ../x: not in the working directory"),
         ("--env=NO_SUCH_VARIABLE", "no such variable is set"),
+        ("--with=none.yaml", "--with none.yaml: no such file"),
         ("--max-stall=0s", "--max-stall 0s: must be longer than 0s"),
         (&format!("{LIMITS}.step_time=1s"), "must be at most 1ms"),
     ] {
         project.squall(2, &["exec", argument, "true"]).assert_has(message);
     }
+    project.squall(2, &["exec", "go", "test"]).assert_has("go test -exec");
+}
+
+fn stalled_owner_of_a_spin_lock_is_released() {
+    // On Arm, an atomic operation may be a call, which is not the site of a loop.
+    if cfg!(target_arch = "x86_64") {
+        Project::new("spinlock").squall(0, &["exec", "--seeds=6", &PROGRAM, "spinlock"]);
+    }
+}
+
+fn budget_ends_a_run_that_is_in_progress() {
+    let command = ["exec", "--for=300ms", "sh", "-c", "while :; do :; done"];
+    Project::new("budget").squall(4, &command).assert_has("no run ended in time for sh");
+}
+
+fn failure_is_saved_before_the_search_is_interrupted() {
+    let (project, mut command) = (Project::new("interrupt"), Command::new(TRIAL));
+    command.args(["exec", "--for=1m", "--jobs=1", "--out=../out", "false"]);
+    let mut child = command.current_dir(&project.0).stderr(Stdio::piped()).spawn().unwrap();
+    let (mut err, mut text) = (BufReader::new(child.stderr.take().unwrap()), String::new());
+    err.read_line(&mut text).unwrap();
+    project.squall(1, &["run", text.split_whitespace().last().unwrap()]);
+    Command::new("sh").arg("-c").arg(format!("kill -INT {}", child.id())).status().unwrap();
+    err.read_to_string(&mut text).unwrap();
+    assert!(child.wait().unwrap().code() == Some(130) && text.contains(", 1 failure"), "{text}");
 }

@@ -3,6 +3,7 @@
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::ops::junit_results::TestResults;
+use crate::ops::test_harness::TestCounts;
 use squall_explore::files::{Temporary, format_write_error};
 use std::fs;
 use std::hash::{DefaultHasher, Hasher};
@@ -38,6 +39,8 @@ pub(super) fn locate(program: &str, console: &Console<'_>) -> Result<PathBuf, Cl
 /// cache, because adding a file to the working directory can change a run.
 pub(super) struct Store {
     directory: PathBuf,
+    /// The name of the tests' node.
+    node: &'static str,
     /// The copy of a temporary test binary, which is removed unless a repro needs it.
     program: Option<PathBuf>,
     /// Each output's path below the node's kept files, and its path on the host.
@@ -47,6 +50,7 @@ pub(super) struct Store {
 impl Store {
     pub(super) fn new(
         out: Option<&str>,
+        node: &'static str,
         working_dir: &Path,
         console: &Console<'_>,
     ) -> Result<Store, CliError> {
@@ -56,7 +60,7 @@ impl Store {
         let top = top.ok_or_else(|| CliError::Usage("HOME is not set; pass --out DIR".into()))?;
         let directory = working_dir.join(top).join(file_stem(&working_dir.to_string_lossy()));
         fs::create_dir_all(&directory).map_err(write_error(&directory))?;
-        Ok(Store { directory, program: None, outputs: Vec::new() })
+        Ok(Store { directory, node, program: None, outputs: Vec::new() })
     }
 
     /// Returns a lasting path for `program`. Copies it if `go test` would delete it on exit.
@@ -83,15 +87,33 @@ impl Store {
     }
 
     /// Returns the outputs that have a JUnit report of a failure, and the tests that failed.
-    pub(super) fn find_reports(&self) -> (Vec<String>, Vec<String>) {
+    pub(super) fn find_reports(&self, seed: u64) -> (Vec<String>, Vec<String>) {
         let (mut reports, mut tests) = (Vec::new(), Vec::new());
-        let kept = Path::new(&self.keep_directory().unwrap_or_default()).join("n1");
         for (source, _) in &self.outputs {
-            let failed = TestResults::read(&kept.join(source)).failed;
+            let failed = TestResults::read(&self.kept_path(seed, source)).failed;
             reports.extend(failed.first().map(|_| source.to_string_lossy().into_owned()));
             tests.extend(failed);
         }
         (reports, tests)
+    }
+
+    /// Counts the tests in the JUnit reports of a seed, if it has any.
+    pub(super) fn count_reported_tests(&self, seed: u64) -> Option<TestCounts> {
+        let mut counts = TestCounts::default();
+        for (source, _) in &self.outputs {
+            let results = TestResults::read(&self.kept_path(seed, source));
+            counts.ran += (results.passed.len() + results.failed.len()) as u64;
+            counts.skipped += results.skipped;
+        }
+        (counts.ran + counts.skipped > 0).then_some(counts)
+    }
+
+    fn kept_files(&self) -> PathBuf {
+        self.directory.join(format!("files.{}", std::process::id()))
+    }
+
+    fn kept_path(&self, seed: u64, source: &Path) -> PathBuf {
+        self.kept_files().join(seed.to_string()).join(self.node).join(source)
     }
 
     pub(super) fn add_output(&mut self, path: &str, working_dir: &Path) -> Result<(), CliError> {
@@ -106,25 +128,24 @@ impl Store {
     }
 
     /// Returns the directory in which a run must keep the node's files, if there are outputs.
-    pub(super) fn keep_directory(&self) -> Option<String> {
-        let path = self.directory.join(format!("files.{}", std::process::id()));
+    pub(super) fn keep_directory(&self, seed: u64) -> Option<String> {
+        let path = self.kept_files().join(seed.to_string());
         (!self.outputs.is_empty()).then(|| path.to_string_lossy().into_owned())
     }
 
-    /// Copies the outputs to their host paths, from the latest run that kept the node's files.
-    pub(super) fn deliver_outputs(&self, console: &mut Console<'_>) -> Result<(), CliError> {
-        let Some(kept) = self.keep_directory() else { return Ok(()) };
+    /// Copies the outputs of a seed to their host paths. Returns a warning for each missing one.
+    pub(super) fn deliver_outputs(&self, seed: Option<u64>) -> Result<Vec<String>, CliError> {
+        let mut warnings = Vec::new();
         for (source, target) in &self.outputs {
-            let source = Path::new(&kept).join("n1").join(source);
-            if source.exists() {
-                copy_tree(&source, target).map_err(write_error(target))?;
-            } else {
-                let target = target.display();
-                console
-                    .eprint_line(&format!("squall: warning: the command did not write {target}"));
+            match seed.map(|seed| self.kept_path(seed, source)).filter(|it| it.exists()) {
+                Some(source) => copy_tree(&source, target).map_err(write_error(target))?,
+                None => {
+                    let target = target.display();
+                    warnings.push(format!("squall: warning: the command did not write {target}"));
+                }
             }
         }
-        Ok(())
+        Ok(warnings)
     }
 
     pub(super) fn repro_path(&self, name: &str, seed: u64) -> Result<String, CliError> {
@@ -136,9 +157,7 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        if let Some(kept) = self.keep_directory() {
-            let _ = fs::remove_dir_all(kept);
-        }
+        let _ = fs::remove_dir_all(self.kept_files());
         if let Some(program) = &self.program
             && fs::read_dir(&self.directory).is_ok_and(|entries| entries.count() == 1)
         {

@@ -1,31 +1,42 @@
 //! `squall exec`: runs a command as the driver of a generated scenario.
 //!
-//! The whole command runs first. Each test of a Go or Rust test binary then gets runs of its own,
-//! so that a panic or a hang hides no other test, and a repro contains only one.
+//! Each test of a Go or Rust test binary gets runs of its own, so that a panic or a hang hides no
+//! other test, and a repro contains only one. Some seeds also run the whole binary.
 
 mod failures;
 mod files;
 mod runner;
 mod scenario;
+mod search;
+mod services;
+mod summary;
+mod unit;
 
 use crate::catalogue::Catalogue;
-use crate::host::console::{Console, ignore_broken_pipe};
+use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs;
-use crate::ops::limits::{SearchLimits, job_count};
-use crate::ops::test_harness::{Harness, redirect_go_outputs};
+use crate::ops::limits::job_count;
+use crate::ops::test_harness::{Harness, go_timeout, is_from_go_test, redirect_go_outputs};
 use crate::options::{SearchArgs, heading};
-use crate::output::formatting::format_count;
 use failures::Reporter;
 use files::Store;
-use runner::{Failure, Runner, Trial, Unit};
+use runner::{Trial, Workers};
 use scenario::Template;
-use squall_explore::RunHandles;
+use search::Search;
+use std::fs::File;
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::time::Duration;
+use summary::{Results, print_output};
+use unit::{Role, Unit, Work};
 
 /// What `go test -json` passes to a test binary.
 const GO_JSON_FLAG: &str = "-test.v=test2json";
+/// `go test` kills its command a minute after `-timeout`. The search may use this much of it.
+const GO_OVERTIME: Duration = Duration::from_secs(30);
+/// One in this many seeds also runs the whole binary.
+const WHOLE_SEED_STEP: usize = 4;
 
 /// Arguments of `squall exec`.
 #[derive(Clone, Debug, clap::Args)]
@@ -40,9 +51,13 @@ pub(crate) struct ExecArgs {
     /// A number of seeds or a range, such as 100 or 100..200. With --for, the default is all.
     #[arg(long, value_name = "N|RANGE", help_heading = heading::SELECTION)]
     seeds: Option<String>,
-    /// Repeat a Go or Rust test binary as a whole, instead of each test on its own.
+    /// Repeat a Go or Rust test binary only as a whole, and no test on its own.
     #[arg(long, help_heading = heading::SELECTION)]
     together: bool,
+    /// Run the tests beside the services of this Compose file, with their published ports on
+    /// localhost. The file may be in a parent directory.
+    #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
+    with: Option<String>,
     /// Override a key of the generated scenario, such as config.programs.node.limits.cpus=2.
     #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SELECTION)]
     sets: Vec<String>,
@@ -90,70 +105,139 @@ impl ExecArgs {
     }
 }
 
+#[expect(clippy::disallowed_methods, reason = "each run stays on one thread")]
 pub(crate) fn exec(
     catalogue: &Catalogue,
     options: &ExecArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let missing = || CliError::Usage("this program has no protocol `programs`".to_string());
-    let subject = catalogue.subject("programs").ok_or_else(missing)?;
+    let (subject, start) = (catalogue.subject("programs").ok_or_else(missing)?, (console.clock)());
     let (mut seeds, jobs) = (options.parse_seeds()?, job_count(options.search.jobs)?);
     let timeout = inputs::parse_duration("--handler-timeout", &options.handler_timeout)?;
-    let stop = SearchLimits::from_args(&options.search, timeout, console)?.stop_condition(console);
+    let limit = options.search.time_limit.as_ref().map(|it| inputs::parse_duration("--for", it));
+    let (limit, go_limit) =
+        (limit.transpose()?, go_timeout(&options.command).map(|it| it + GO_OVERTIME));
+    let budget = limit.into_iter().chain(go_limit).min();
+    reject_go_test(&options.command)?;
     let directory = std::env::current_dir()
         .map_err(|error| CliError::Usage(format!("cannot read the working directory: {error}")))?;
     let template = Template::new(subject, options, &directory, console)?;
-    let mut store = Store::new(options.out.as_deref(), &directory, console)?;
+    let mut store = Store::new(options.out.as_deref(), template.node, &directory, console)?;
     let program = store.preserve(files::locate(&options.command[0], console)?)?;
     let (command, harness) = prepare_command(options, &program, &mut store);
     options.outputs.iter().try_for_each(|path| store.add_output(path, &directory))?;
-
-    let handles = RunHandles::with_new_cache();
-    let (mut runner, keep) = (Runner::new(subject, timeout, &handles), store.keep_directory());
-    let name = program.file_name().unwrap_or_default().to_string_lossy();
-    let whole = Unit::new(&template, &name, &command)?;
-    let first = runner.run(&whole, *seeds.start(), keep.as_deref())?;
-    whole.count(&first);
-    let has_more_runs = seeds.start() < seeds.end() || first.exit_code != 0;
-    let mut tests = Vec::new();
-    if let Some(harness) = harness.filter(|_| has_more_runs && !options.together) {
-        tests = list_tests(harness, &command, &template, &mut runner)?;
+    // nextest also asks its runner for the list of tests.
+    if harness.is_some_and(|it| it.only_lists(&command)) {
+        seeds = *seeds.start()..=*seeds.start();
     }
-    let units = if tests.is_empty() {
-        seeds.next();
-        std::slice::from_ref(&whole)
-    } else {
-        &tests
+    let is_buffered = is_from_go_test(&command) && !console.err_is_terminal;
+    let reporter = Reporter {
+        store: &store,
+        program: &program,
+        harness,
+        has_chosen_seeds: options.seed.is_some() || *seeds.start() > 0,
+        has_many_seeds: seeds.start() < seeds.end(),
+        terminal: is_buffered.then(|| File::options().write(true).open("/dev/tty").ok()).flatten(),
+        last_progress: start,
+        saved: Vec::new(),
     };
-    runner.run_all(units, seeds, jobs, &stop)?;
+    std::thread::scope(|scope| {
+        let (workers, template) = (&Workers::start(scope, subject, jobs, timeout), &template);
+        let deadline = budget.map(|budget| start + budget);
+        let mut search = Search { template, workers, reporter, deadline };
+        let results = run_command(&mut search, &command, seeds, options.together, console)?;
+        let exit = report(&results, &command, &mut search.reporter, console);
+        if budget != limit && results.units().any(Unit::has_seeds) && !(console.interrupted)() {
+            let line = "squall: warning: stopped early for Go's deadline; raise `go test -timeout`";
+            search.reporter.announce(line, console);
+        }
+        exit
+    })
+}
 
-    let failures = list_failures(&whole, &tests);
-    let trials = failures.iter().map(|(failure, _)| &failure.first);
-    let failed = trials.min_by_key(|trial| (!trial.has_verdict(), trial.plan.seed));
-    let shown = if first.exit_code == 0 { failed.unwrap_or(&first) } else { &first };
-    if keep.is_some() && tests.is_empty() && shown.plan.seed != first.plan.seed {
-        runner.run(&whole, shown.plan.seed, keep.as_deref())?;
+fn reject_go_test(command: &[String]) -> Result<(), CliError> {
+    if matches!(command, [tool, verb, ..] if Path::new(tool).ends_with("go") && verb == "test") {
+        let advice = "use go test -exec 'squall exec --for 1m' ./...";
+        return Err(CliError::Usage(format!("`go test` would simulate the build; {advice}")));
     }
+    Ok(())
+}
+
+fn run_command<'a>(
+    search: &mut Search<'a>,
+    command: &[String],
+    mut seeds: RangeInclusive<u64>,
+    is_together: bool,
+    console: &mut Console<'_>,
+) -> Result<Results<'a>, CliError> {
+    let (first, has_many_seeds) = (*seeds.start(), search.reporter.has_many_seeds);
+    let name = search.reporter.program.file_name().unwrap_or_default().to_string_lossy();
+    let mut units = vec![Unit::new(Role::Whole, &name, command.to_vec(), first..=first)];
+    if !has_many_seeds {
+        search.run(&mut units, console)?;
+    }
+    if !is_together && (has_many_seeds || !units[0].failures.is_empty()) {
+        units.extend(list_tests(search, command, &seeds, console)?);
+    }
+    if units.len() > 2 && has_many_seeds {
+        units[0].seeds = seeds.clone().step_by(WHOLE_SEED_STEP);
+    }
+    search.run(&mut units, console)?;
+    let mut survey = None;
+    if units.len() == 1 {
+        if let Some(harness) = search.reporter.harness.filter(|it| it.runs_tests(command)) {
+            survey = match harness.verbose_command(command) {
+                Some(verbose) => query(search, verbose, first, console)?,
+                None => units[0].first.clone(),
+            };
+        }
+        let output = search.reporter.harness.zip(survey.as_ref().map(Trial::text));
+        if !output.is_some_and(|(harness, text)| harness.has_matched_nothing(&text)) {
+            seeds.next();
+            units[0].seeds = seeds.step_by(1);
+            search.run(&mut units, console)?;
+        }
+    }
+    Ok(Results { whole: units.remove(0), tests: units, survey })
+}
+
+fn report(
+    results: &Results<'_>,
+    command: &[String],
+    reporter: &mut Reporter<'_>,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let (Results { whole, tests, .. }, shown) = (results, results.shown());
     if command.iter().any(|word| word == GO_JSON_FLAG) && !tests.is_empty() {
-        print_json_outputs(&first, &failures, console)?;
-    } else {
-        print_output(shown, console)?;
+        results.print_all_outputs(console)?;
+    } else if let Some(trial) = shown {
+        print_output(trial, console)?;
     }
-    let has_chosen_seeds = options.seed.is_some() || first.plan.seed > 0;
-    let reporter = Reporter { store: &store, program: &program, harness, has_chosen_seeds };
-    for entry @ (failure, runs) in &failures {
-        reporter.report(entry, &mut runner, console)?;
-        let always_fails = failure.first.has_verdict() && failure.seeds.len() as u64 == *runs;
-        if always_fails && first.exit_code == 0 && !tests.is_empty() {
+    let passes_together = whole.first.as_ref().is_some_and(|it| it.exit_code == 0);
+    for (failure, unit) in results.list_failures() {
+        reporter.report(failure, unit.runs, console)?;
+        if unit.role == Role::Whole && tests.len() > 1 {
+            console.eprint_line("  these were runs of the whole binary");
+        } else if passes_together && failure.first.has_verdict() && failure.count == unit.runs {
             console.eprint_line("  if it needs the tests before it, pass --together");
         }
     }
-    store.deliver_outputs(console)?;
-    if has_more_runs {
-        print_totals(units, failures.len(), console);
+    let kept = if tests.is_empty() { shown } else { whole.first.as_ref() };
+    let is_complete =
+        |seed: &u64| *seed == whole.first_seed || !whole.pending.contains(&Work::Confirm(*seed));
+    let missing =
+        reporter.store.deliver_outputs(kept.map(|it| it.plan.seed).filter(is_complete))?;
+    for line in [missing, results.describe_skips(reporter), results.describe_unfinished()].concat()
+    {
+        reporter.announce(&line, console);
     }
-    match shown.exit_code {
+    if reporter.has_many_seeds || !passes_together {
+        results.print_totals(reporter, console);
+    }
+    match shown.map_or(0, |trial| trial.exit_code) {
         _ if (console.interrupted)() => Ok(Exit::Interrupted),
+        _ if results.units().all(|unit| unit.runs == 0) => Ok(Exit::Undecided),
         0 => Ok(Exit::Fine),
         code => Err(CliError::CommandFailed(code)),
     }
@@ -173,77 +257,36 @@ fn prepare_command(
     (command, harness)
 }
 
+/// Runs a command once for its output. Returns `None` if it fails, or does not end in time.
+fn query(
+    search: &mut Search<'_>,
+    command: Vec<String>,
+    seed: u64,
+    console: &mut Console<'_>,
+) -> Result<Option<Trial>, CliError> {
+    let mut units = [Unit::new(Role::Query, "list", command, seed..=seed)];
+    search.run(&mut units, console)?;
+    Ok(units[0].first.take().filter(|trial| trial.exit_code == 0))
+}
+
 /// Returns one `Unit` per test, or an empty list if the command must run as a whole.
 fn list_tests<'a>(
-    harness: Harness,
+    search: &mut Search<'a>,
     command: &[String],
-    template: &Template<'a>,
-    runner: &mut Runner<'a>,
-) -> Result<Vec<Unit<'a>>, CliError> {
-    let Some(list) = harness.list_command(command) else { return Ok(Vec::new()) };
-    let listing = runner.run(&Unit::new(template, "list", &list)?, 0, None)?;
-    if !listing.has_verdict() {
-        return Err(CliError::Hang(format!("cannot list the tests: {}", listing.message())));
-    }
-    if listing.exit_code != 0 {
-        return Ok(Vec::new());
-    }
-    let names = harness.parse_list(&listing.stdout());
-    names.iter().map(|name| Unit::new(template, name, &harness.select(command, name))).collect()
-}
-
-/// Returns each failure, paired with its `Unit`'s run count. If a test fails both alone and as part
-/// of the whole command, only the failure from running it alone is listed.
-fn list_failures<'a>(whole: &Unit<'a>, tests: &[Unit<'a>]) -> Vec<(Failure, u64)> {
-    let mut all: Vec<(Failure, u64)> = Vec::new();
-    for unit in tests.iter().chain([whole]) {
-        let mut own = unit.failures();
-        own.retain(|failure| all.iter().all(|(other, _)| other.name != failure.name));
-        all.extend(own.into_iter().map(|failure| (failure, unit.runs())));
-    }
-    all
-}
-
-/// Prints the output of the run of the whole binary. Then, for each other failing test, prints the
-/// output of one failing run. A test can thus have several results, as with `go test -count`.
-fn print_json_outputs(
-    whole: &Trial,
-    failures: &[(Failure, u64)],
+    seeds: &RangeInclusive<u64>,
     console: &mut Console<'_>,
-) -> Result<(), CliError> {
-    let mut printed = vec![whole];
-    print_output(whole, console)?;
-    for (Failure { first, .. }, _) in failures {
-        if printed.iter().all(|trial| trial.plan != first.plan) {
-            printed.push(first);
-            print_output(first, console)?;
+) -> Result<Vec<Unit<'a>>, CliError> {
+    let mut tests = Vec::new();
+    if let Some(harness) = search.reporter.harness
+        && let Some(list) = harness.list_command(command)
+        && let Some(listing) = query(search, list, 0, console)?
+    {
+        for name in harness.parse_list(&listing.stdout()) {
+            let command = harness.select(command, &name);
+            let mut unit = Unit::new(Role::Test, &name, command.clone(), seeds.clone());
+            unit.verbose_command = harness.verbose_command(&command);
+            tests.push(unit);
         }
     }
-    Ok(())
-}
-
-fn print_output(trial: &Trial, console: &mut Console<'_>) -> Result<(), CliError> {
-    for chunk in &trial.output {
-        let stream = if chunk.is_stderr { &mut *console.err } else { &mut *console.out };
-        ignore_broken_pipe(stream.write_all(&chunk.bytes).and_then(|()| stream.flush()))?;
-    }
-    for warning in &trial.outcome.oversights {
-        if ["refused-syscall", "not-repeatable"].contains(&&*warning.reason) {
-            console.eprint_line(&format!("squall: warning: {}", warning.sentence));
-        } else if warning.reason == "future-certificate" {
-            console.eprint_line(&format!("squall: warning: {}", warning.sentence));
-            console.eprint_line("  with `exec`, pass --set clocks.start=DATE");
-        }
-    }
-    Ok(())
-}
-
-fn print_totals(units: &[Unit<'_>], failures: usize, console: &mut Console<'_>) {
-    let runs = format_count(units.iter().map(Unit::runs).sum(), "run");
-    let subject = match units {
-        [unit] => unit.name.clone(),
-        _ => format_count(units.len() as u64, "test"),
-    };
-    let failed = format_count(failures as u64, "failure");
-    console.eprint_line(&format!("squall: {runs} of {subject}, {failed}"));
+    Ok(tests)
 }

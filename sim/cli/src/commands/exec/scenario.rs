@@ -1,12 +1,14 @@
 //! Generates the scenario that runs a command as the driver of one node.
 
 use super::ExecArgs;
+use super::services::{Services, TEST_KIND};
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::ops::inputs::parse_duration;
 use crate::ops::test_harness::EXEC_SCENARIO;
 use squall_config::toml::{quote, quote_all};
-use squall_engine::scenario::Document;
+use squall_engine::plan::Plan;
+use squall_engine::scenario::{Document, ScenarioError};
 use squall_engine::subject::{Planner, Subject};
 use squall_explore::repro::Origin;
 use std::collections::BTreeMap;
@@ -19,12 +21,31 @@ const STORED_VARIABLES: [&str; 4] = ["PATH", "LD_LIBRARY_PATH", "CARGO", "OUT_DI
 const STORED_PREFIXES: [&str; 3] = ["CARGO_MANIFEST_", "CARGO_PKG_", "CARGO_BIN_EXE_"];
 /// The date of every run. It is later than the default, so that recent certificates are valid.
 const START_DATE: &str = "2027-01-01";
+/// Only the exit code is checked. Otherwise a data race report would end the run mid-output.
+const LONE_CLUSTER: &str = "cluster = { nodes = 1, clients = 0 }\nchecks.always = [\"drivers\"]";
+/// The latency is that between containers of one host.
+const CLUSTER_WITH_SERVICES: &str = "cluster.nodes.exec = 1\nnetwork.latency = \"50us..200us\"";
 
 /// A scenario without the driver's name and command.
 pub(super) struct Template<'a> {
     subject: &'a dyn Subject,
     text: String,
     sets: Vec<String>,
+    services: Option<Services>,
+    /// The name of the tests' node.
+    pub(super) node: &'static str,
+}
+
+/// The scenario of one command.
+pub(super) struct Scenario<'a> {
+    planner: Planner<'a>,
+    origin: Origin,
+}
+
+impl Scenario<'_> {
+    pub(super) fn plan(&self, seed: u64) -> Result<(Plan, Origin), CliError> {
+        Ok((self.planner.plan(seed)?, Origin { seed: seed.to_string(), ..self.origin.clone() }))
+    }
 }
 
 /// Escapes braces, so that no part of `text` is expanded as a scenario placeholder.
@@ -37,8 +58,18 @@ impl<'a> Template<'a> {
         subject: &'a dyn Subject,
         options: &ExecArgs,
         directory: &Path,
-        console: &Console<'_>,
+        console: &mut Console<'_>,
     ) -> Result<Template<'a>, CliError> {
+        let services = options
+            .with
+            .as_ref()
+            .map(|path| Services::load(path, directory, console))
+            .transpose()?;
+        let (kind, node, cluster) = if services.is_some() {
+            (TEST_KIND, "exec1", CLUSTER_WITH_SERVICES)
+        } else {
+            ("node", "n1", LONE_CLUSTER)
+        };
         let directory = directory.to_string_lossy();
         let from_host = Vec::from_iter(
             options.variables.iter().filter_map(|it| it.split('=').next().map(String::from)),
@@ -46,12 +77,11 @@ impl<'a> Template<'a> {
         let mut lines = vec![
             "format = 1".to_string(),
             r#"scenario = { protocol = "programs", duration = "1ms", calm = "0s" }"#.to_string(),
-            "cluster = { nodes = 1, clients = 0 }".to_string(),
+            cluster.to_string(),
             format!("clocks.start = \"{START_DATE}\""),
-            // Check only the exit code. Otherwise a data race report would end the run mid-output.
-            r#"checks.always = ["drivers"]"#.to_string(),
             format!("config.from_host = {}", quote_all(&from_host)),
-            "\n[config.programs.node]".to_string(),
+            format!("\n[config.programs.{kind}]"),
+            "limits.step_time = \"1us\"".to_string(),
             format!("working_dir = {}", quote(&directory)),
         ];
         lines.extend(format_environment(options, &directory, console)?);
@@ -68,26 +98,35 @@ impl<'a> Template<'a> {
         if let Some(latency) = &options.loopback_latency {
             lines.push(format!("loopback_latency = {}", duration("--loopback-latency", latency)?));
         }
-        lines.push("\n[[config.drivers]]\non = \"n1\"".to_string());
+        lines.push(format!("\n[[config.drivers]]\non = \"{node}\"\nexec = true"));
         lines.push(format!("within = {}", duration("--timeout", &options.timeout)?));
-        Ok(Template { subject, text: lines.join("\n"), sets: options.sets.clone() })
+        Ok(Template { subject, text: lines.join("\n"), sets: options.sets.clone(), services, node })
     }
 
-    /// Returns the planner for a command, and the `Origin` for its repros with `seed` left empty.
     pub(super) fn instantiate(
         &self,
         name: &str,
         command: &[String],
-    ) -> Result<(Planner<'a>, Origin), CliError> {
+    ) -> Result<Scenario<'a>, CliError> {
         let words: Vec<String> = command.iter().map(|word| escape(word)).collect();
-        let text =
+        let mut text =
             format!("{}\nname = {}\ncommand = {}\n", self.text, quote(name), quote_all(&words));
-        let sets = self.sets.clone();
-        let mut document = Document::parse(EXEC_SCENARIO, &text)?;
+        let (mut scenario, sets) = (EXEC_SCENARIO.to_string(), self.sets.clone());
+        if let Some(services) = &self.services {
+            // The paths in a scenario are relative to its name.
+            scenario = services.file.with_file_name(EXEC_SCENARIO).to_string_lossy().into_owned();
+            text = services.add_to(&text);
+        }
+        let mut document = Document::parse(&scenario, &text)?;
         sets.iter().try_for_each(|set| document.set(set))?;
-        let origin =
-            Origin { scenario: EXEC_SCENARIO.to_string(), seed: String::new(), sets, text };
-        Ok((Planner::new(self.subject, document)?, origin))
+        let planner =
+            Planner::new(self.subject, document).map_err(|error| match &self.services {
+                Some(Services { file, .. }) if error.name == scenario => {
+                    ScenarioError { name: file.display().to_string(), position: None, ..error }
+                }
+                _ => error,
+            })?;
+        Ok(Scenario { planner, origin: Origin { scenario, seed: String::new(), sets, text } })
     }
 }
 

@@ -22,6 +22,17 @@ pub struct TapState {
     pub exit_code: Option<u8>,
     /// The argument of [`ConsoleTap::abort`], if that was called.
     pub hang: Option<String>,
+    /// Whether a command has started, which happens after the services have booted.
+    pub has_started: bool,
+    /// Set this to end the run with an error at its next step. Unlike [`ConsoleTap::abort`], that
+    /// keeps the snapshots.
+    pub is_cancelled: bool,
+    /// The loopback ports that had no listener when a command connected to them.
+    pub refused_ports: Vec<u16>,
+    /// The ports on which a command has listened.
+    pub listening_ports: Vec<u16>,
+    /// Whether a command has tried to connect to Docker's socket.
+    pub wants_docker: bool,
     /// Ends the run's programs, after which the run returns an error.
     pub terminate: Option<Box<dyn Fn() + Send>>,
 }

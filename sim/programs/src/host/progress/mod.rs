@@ -563,9 +563,9 @@ fn assign_commands(config: &Config, roster: &Roster) -> Vec<AssignedCommand> {
     }
     assignments.extend(suites::assign(config, roster));
     let drivers = config.drivers.iter().filter(|it| !it.test);
-    for Driver { name, on, command, every, within, .. } in drivers {
+    for Driver { name, on, command, every, within, exec, .. } in drivers {
         for node in select_nodes(on, roster) {
-            let title = format!("the driver `{name}`");
+            let title = format!("the {} `{name}`", if *exec { "test" } else { "driver" });
             let new = AssignedCommand::new(CommandPurpose::Driver, name, title, node, command);
             let (every, within) = (every.map(Span::from), within.map(Span::from));
             assignments.push(AssignedCommand { every, within, ..new });

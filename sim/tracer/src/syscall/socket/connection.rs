@@ -2,6 +2,7 @@
 
 use super::address::{self, AddressRole};
 use super::{CREATION_FLAGS, Emulated, Inet, Socket, Target, netlink, unix};
+use crate::ipc::Warning;
 use crate::net::NetError;
 use crate::node::Object;
 use crate::ptrace::{Address, Ptr};
@@ -98,6 +99,9 @@ fn connect_inet(cx: &mut Context<'_>, socket: Emulated, inet: Inet, name: &[u8])
     let peer = address::decode(cx, inet, name, AddressRole::Peer)?;
     let blocking = socket.blocking(cx, 0, libc::SO_SNDTIMEO)?;
     cx.node.record_connect(cx.pid);
+    if cx.node.network.is_closed_port(inet.id, peer) {
+        cx.node.warn(Warning::ClosedPort(peer.port()));
+    }
     let mut result = cx.node.network.connect(inet.id, peer);
     if result == Err(NetError::InProgress) && blocking.is_allowed {
         // A handshake over the loopback interface completes immediately, so check for its result

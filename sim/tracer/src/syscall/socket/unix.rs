@@ -1,6 +1,7 @@
 //! Binding, connecting and accepting on Unix sockets, which the kernel implements.
 
 use super::{address, wait_until};
+use crate::ipc::Warning;
 use crate::node::{Deadline, READABLE, WaitKey};
 use crate::ptrace::Failure;
 use crate::storage::OpenFile;
@@ -85,7 +86,11 @@ pub(super) fn accept(cx: &mut Context<'_>, fd: Fd, nonblocking: bool) -> Handled
 }
 
 pub(super) fn connect(cx: &mut Context<'_>, fd: Fd, name: &[u8], nonblocking: bool) -> Handled {
-    check_destination(cx, name)?;
+    check_destination(cx, name).inspect_err(|_| {
+        if path(name).is_some_and(|path| path.ends_with(b"/docker.sock")) {
+            cx.node.warn(Warning::DockerSocket);
+        }
+    })?;
     let copy = cx.copy(fd)?;
     // No other thread can observe the temporary `O_NONBLOCK`, because none runs before the flag is
     // restored.
