@@ -5,6 +5,7 @@ use crate::ops::inputs;
 use crate::output::formatting::shell_quote;
 use clap::ValueEnum;
 use clap::builder::PossibleValue;
+use squall_config::programs::rollout;
 use squall_engine::logs::LogFilter;
 use squall_explore::sweep::StrategyKind;
 use std::time::Duration;
@@ -112,7 +113,7 @@ impl LogArgs {
     }
 }
 
-/// The option `--request` and `--api`, each of which stands for a `--set`.
+/// The options `--request`, `--api` and `--rollout`, each of which stands for a `--set`.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct RequestArgs {
     /// Repeat an HTTP request to real programs, such as 'POST web:8080/orders item=1'. It can have
@@ -123,12 +124,16 @@ pub(crate) struct RequestArgs {
     /// Derive requests to real programs from OpenAPI or a .proto file.
     #[arg(long, value_name = "FILE|URL", help_heading = heading::SELECTION)]
     api: Vec<String>,
+    /// Replace a service under traffic: web, web=shop:v2 or web.environment.NAME=VALUE.
+    #[arg(long, value_name = "SERVICE[=IMAGE]", help_heading = heading::SELECTION)]
+    rollout: Vec<String>,
 }
 
 impl RequestArgs {
     pub(crate) fn append_to(&self, sets: &mut Vec<String>) {
         let to_set = |text: &String| format!("checks.requests+={}", serde_json::json!(text));
         sets.extend(self.requests.iter().map(to_set));
+        sets.extend(self.rollout.iter().map(|entry| rollout::to_override(entry)));
         sets.extend(self.api.iter().map(|entry| crate::ops::api::to_override(entry)));
     }
 }

@@ -90,7 +90,7 @@ impl Script<'_, '_> {
             self.caller.record(call, &reply, format!("setup {number}"));
         }
         let mut calls = Vec::new();
-        for Request { operation, client, replica, values, args, body } in
+        for Request { operation, client, replica, values, args, body, .. } in
             self.experiment.requests.clone()
         {
             let call =

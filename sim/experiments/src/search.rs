@@ -21,7 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 /// The settings of a scenario that experiments replace, as values of `--set`.
-pub const REPLACED_SETTINGS: [&str; 6] = [
+pub const REPLACED_SETTINGS: [&str; 7] = [
+    "config.rollout=[]",
     "faults=[]",
     "chaos={}",
     "measures={}",

@@ -6,7 +6,7 @@ use crate::config::{Config, initial_nodes_of, kind_of};
 use crate::validate::{InvalidSetting, invalid};
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
-use squall::sorted::VecMap;
+use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{ClientId, JobId};
 use std::net::{Ipv4Addr, SocketAddrV4};
 
@@ -30,6 +30,8 @@ pub(crate) struct Addresses {
     host_ports: Vec<(u16, NodeId, u16)>,
     /// Former addresses of nodes. Connections to these addresses fail rather than time out.
     pub(crate) unreachable: Vec<Ipv4Addr>,
+    /// The nodes whose names do not resolve.
+    unlisted: VecSet<NodeId>,
     version: u32,
 }
 
@@ -39,6 +41,7 @@ impl Addresses {
         for (kind, program) in &config.programs {
             for (index, node) in initial_nodes_of(kind, roster).enumerate() {
                 addresses.fixed.extend(program.address.map(|address| (node, address)));
+                addresses.unlisted.extend(program.surge_of.as_ref().map(|_| node));
                 let aliases = program.aliases.iter().map(|alias| expand_alias(alias, index));
                 let names = program.hostname.iter().cloned().chain(aliases);
                 let names = names.filter(|name| name != kind && *name != roster.name(node));
@@ -102,6 +105,13 @@ impl Addresses {
         self.version += 1;
     }
 
+    /// Adds a node to the name server, or removes it.
+    pub(crate) fn set_listed(&mut self, node: NodeId, is_listed: bool) {
+        let has_changed =
+            if is_listed { self.unlisted.remove(&node) } else { self.unlisted.insert(node) };
+        self.version += u32::from(has_changed);
+    }
+
     /// Makes a node's name resolve to its current address.
     pub(crate) fn publish(&mut self, node: NodeId) {
         self.published.insert(node, self.current(node));
@@ -155,18 +165,17 @@ pub(crate) fn is_probe(id: ClientId) -> bool {
 /// name of each node kind to all nodes of that kind, except spares.
 pub(crate) fn hosts_file(roster: &Roster, addresses: &Addresses) -> String {
     let mut hosts = "127.0.0.1 localhost\n".to_string();
-    for id in roster.participants() {
-        hosts += &format!("{} {}\n", addresses.published(id), roster.name(id));
-    }
+    let mut add = |id, name: &str| {
+        if !addresses.unlisted.contains(&id) {
+            hosts += &format!("{} {name}\n", addresses.published(id));
+        }
+    };
+    roster.participants().for_each(|id| add(id, &roster.name(id)));
     let is_listed = |kind: &str| roster.find(kind).is_some_and(|id| roster.name(id) == kind);
     for kind in roster.kinds().filter(|kind| *kind != "localhost" && !is_listed(kind)) {
-        for id in initial_nodes_of(kind, roster) {
-            hosts += &format!("{} {kind}\n", addresses.published(id));
-        }
+        initial_nodes_of(kind, roster).for_each(|id| add(id, kind));
     }
-    for (id, name) in &addresses.aliases {
-        hosts += &format!("{} {name}\n", addresses.published(*id));
-    }
+    addresses.aliases.iter().for_each(|(id, name)| add(*id, name));
     hosts
 }
 

@@ -30,6 +30,7 @@ mod project;
 mod race_reports;
 mod redirect;
 mod requests;
+mod rollout;
 mod sanitizers;
 mod server;
 mod subject;

@@ -26,6 +26,8 @@ pages! {
         compose "compose": "change the settings and faults of a Compose project"
         recovery "recovery": "check that a service recovers, without test code"
         api "api": "send traffic from OpenAPI or .proto files, with a login"
+        pairs "pairs": "a tutorial: find races and partial writes in an API, without assertions"
+        rollouts "rollouts": "test a deployment and its rollback under traffic"
         programs "programs": "test a program without containers; add load and final checks"
         verdicts "verdicts": "what fails a run, and how to add assertions"
         operations "operations": "check the results of an HTTP API"

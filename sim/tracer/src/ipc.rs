@@ -433,6 +433,10 @@ pub struct Command {
     pub stop_signal: Option<i32>,
     /// Whether the job ends with its first process even if others remain, as `docker exec` does.
     pub ends_with_first_process: bool,
+    /// Whether only the first process gets the stop signal, and the others are killed at its exit.
+    pub stops_as_container: bool,
+    /// Whether the stop signal is discarded if it would have its default action, as for process 1.
+    pub is_init: bool,
 }
 
 /// An action of a simulated client on its TCP connection to a node.

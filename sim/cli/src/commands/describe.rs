@@ -69,7 +69,7 @@ fn print_scenario_toml(
     descriptions: &[String],
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    let mut documents = load_scenarios(catalogue, name, console)?;
+    let mut documents = load_scenarios(catalogue, name, &[], console)?;
     if documents.len() > 1 {
         return Err(CliError::Usage(format!("{name} matches several scenarios; name one")));
     }
@@ -115,7 +115,7 @@ impl ManualPage {
         let loaded = match (is_file_path(name), catalogue.scenario_text(name)) {
             (true, _) => with_operations(
                 catalogue,
-                load_scenarios(catalogue, name, console)?.remove(0),
+                load_scenarios(catalogue, name, &[], console)?.remove(0),
                 &[],
                 console,
             )?,

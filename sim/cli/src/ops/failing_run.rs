@@ -70,7 +70,7 @@ pub(crate) fn load_failing_run<'a>(
     }
     let Some(seed) = seed else {
         // Report an unknown scenario name before complaining about the missing seed.
-        inputs::load_scenarios(catalogue, source, console)?;
+        inputs::load_scenarios(catalogue, source, &[], console)?;
         let message = format!("{source} is a scenario: add --seed N to choose a run");
         return Err(CliError::Usage(message));
     };

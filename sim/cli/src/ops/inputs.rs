@@ -97,7 +97,7 @@ pub(crate) fn select_scenarios<'a>(
 ) -> Result<Vec<SelectedScenario<'a>>, CliError> {
     let mut found: Vec<LoadedScenario> = Vec::new();
     for argument in arguments {
-        for scenario in load_scenarios(catalogue, argument, console)? {
+        for scenario in load_scenarios(catalogue, argument, sets, console)? {
             if found.iter().all(|other| other.name != scenario.name) {
                 found.push(scenario);
             }
@@ -179,10 +179,11 @@ pub(crate) fn find_subject<'a>(
 pub(crate) fn load_scenarios(
     catalogue: &Catalogue,
     argument: &str,
+    sets: &[String],
     console: &mut Console<'_>,
 ) -> Result<Vec<LoadedScenario>, CliError> {
     if is_compose_file(argument) {
-        return Ok(vec![load_compose_project(catalogue, argument, console)?]);
+        return Ok(vec![load_compose_project(catalogue, argument, sets, console)?]);
     }
     if is_file_path(argument) {
         return Ok(vec![LoadedScenario::new(argument, read_scenario_file(argument)?)]);
@@ -201,6 +202,7 @@ pub(crate) fn load_scenarios(
 fn load_compose_project(
     catalogue: &Catalogue,
     path: &str,
+    sets: &[String],
     console: &mut Console<'_>,
 ) -> Result<LoadedScenario, CliError> {
     if !Path::new(path).exists()
@@ -208,7 +210,8 @@ fn load_compose_project(
     {
         return Err(CliError::Usage(format!("{path}: no such file; did you mean `{meant}`?")));
     }
-    let translate = |runtime| compose::translate(Path::new(path), runtime, console.environment);
+    let translate =
+        |runtime| compose::translate_for(Path::new(path), runtime, console.environment, sets);
     let mut project = translate(Runtime::Images)?;
     let mut document = Document::parse(path, &project.text)?;
     if is_harness(catalogue, &document) {

@@ -145,7 +145,7 @@ pub(crate) fn select_seed<'a>(
     let name = source.source.as_str();
     let Some(seed) = &source.seed else {
         // Report an unknown scenario name before complaining about the missing seed.
-        inputs::load_scenarios(catalogue, name, console)?;
+        inputs::load_scenarios(catalogue, name, &[], console)?;
         let message = format!("{name} is a scenario: add --seed N to choose a run");
         return Err(CliError::Usage(message));
     };

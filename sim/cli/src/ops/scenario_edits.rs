@@ -25,7 +25,8 @@ pub(crate) fn apply(
     if !inputs::is_file_path(&file) || !Path::new(&file).is_file() {
         return;
     }
-    let loaded = inputs::load_scenarios(catalogue, &file, console).unwrap_or_default();
+    let loaded =
+        inputs::load_scenarios(catalogue, &file, &repro.origin.sets, console).unwrap_or_default();
     let text = loaded.first().map_or("", |scenario| scenario.document.text());
     let text = format!("{text}{}", api::derived_part(&repro.origin.text));
     if text == repro.origin.text {

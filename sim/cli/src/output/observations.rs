@@ -95,11 +95,22 @@ fn format_tested(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> 
     .concat()
 }
 
-/// Formats what comparisons with other runs or replicas have left out.
+/// Formats the results of the clients' requests in each phase of a rollout.
+fn format_rollout(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> {
+    let phases = totals.rows.rollout_requests.chunk_by(|one, other| one.0 == other.0);
+    let format = |rows: &[(String, String, u64)]| {
+        let results = rows.iter().map(|(_, result, count)| format!("{count} × {result}"));
+        format_row(&rows[0].0, &Vec::from_iter(results), paint)
+    };
+    phases.flat_map(format).collect()
+}
+
+/// Formats the results of comparisons with the control, with other runs and between replicas.
 fn format_comparison(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> {
     let masked = Vec::from_iter(totals.rows.masked_fields.iter().map(|it| to_single_line(it)));
     let comparison = totals.rows.comparison.clone().unwrap_or_default();
     [
+        format_rollout(totals, paint),
         format_row("masked", &masked, paint),
         format_row("excused", &comparison.excused, paint),
         format_paragraph(
@@ -305,6 +316,11 @@ pub(crate) fn with_observations(mut object: Value, totals: &ObservationTotals) -
     if !totals.rows.reached_services.is_empty() {
         let unreached = totals.rows.reached_services.iter().filter(|it| !it.1);
         object["unreached_services"] = unreached.map(|it| it.0.as_str()).collect();
+    }
+    if !totals.rows.rollout_requests.is_empty() {
+        let rows = totals.rows.rollout_requests.iter();
+        object["rollout_requests"] =
+            rows.map(|it| json!({ "phase": it.0, "result": it.1, "count": it.2 })).collect();
     }
     if !totals.rows.masked_fields.is_empty() {
         object["masked_fields"] = json!(totals.rows.masked_fields);

@@ -6,6 +6,7 @@ use super::service::{Condition, Service};
 use super::source::Remarks;
 use super::volumes::Source;
 use super::yaml::{Node, Value};
+use crate::programs::rollout::{UpdateConfig, UpdateOrder};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -168,6 +169,17 @@ pub(super) fn to_table(service: &Service, launch: &Launch, is_job: bool, names: 
     table.add_text("user", launch.user.as_deref());
     table.add_text("stop_signal", service.stop_signal.as_deref());
     table.add_duration("stop_timeout", service.stop_timeout);
+    if service.has_init && launch.image.is_some() {
+        table.add_literal("init_process", Some(&true));
+    }
+    if service.update != UpdateConfig::default() {
+        let (mut update, UpdateConfig { parallelism, delay, order }) =
+            (Table::new(&table.0), service.update);
+        update.add_literal("parallelism", Some(&parallelism.unwrap_or(1)));
+        update.add_text("delay", Some(&delay.to_string()));
+        update.add_text("order", (order == UpdateOrder::StartFirst).then_some("start-first"));
+        table.add("update_config", Some(update.0.value));
+    }
     table.add_text("hostname", service.network.hostname.as_deref());
     table.add_list("aliases", names.aliases_of(&service.name), str::to_string);
     table.add("address", service.network.address.map(|it| Value::Text(it.to_string())));

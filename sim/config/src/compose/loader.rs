@@ -101,6 +101,11 @@ impl<'a> Loader<'a> {
         let mut name = self.absolute_dir.file_name().unwrap_or_default().to_string_lossy().into();
         for file in files {
             for mut document in self.parse(file, start)? {
+                if let Some(node) = document.get("kind").and(document.get("apiVersion")) {
+                    return Err(node
+                        .at
+                        .error("Kubernetes manifests are not supported; expected a Compose file"));
+                }
                 if let Some(node) = document.get_mut("name") {
                     variables.interpolate_tree(node, &mut self.remarks)?;
                     name = node.text()?.to_string();

@@ -12,6 +12,7 @@ mod merge;
 mod names;
 mod network;
 mod render;
+mod rollout;
 mod scalars;
 mod service;
 mod source;
@@ -91,6 +92,16 @@ pub fn translate(
     runtime: Runtime,
     shell: &dyn Fn(&str) -> Option<String>,
 ) -> Result<Translation, ComposeError> {
+    translate_for(file, runtime, shell, &[])
+}
+
+/// Like [`translate`], with the defaults that suit the `--set` assignments which will follow.
+pub fn translate_for(
+    file: &Path,
+    runtime: Runtime,
+    shell: &dyn Fn(&str) -> Option<String>,
+    sets: &[String],
+) -> Result<Translation, ComposeError> {
     let (mut project, mut root) = loader::load(file, shell)?;
     let overrides = root.remove("x-squall");
     let mut services = read_services(root, &mut project)?;
@@ -100,6 +111,7 @@ pub fn translate(
     volumes::mark_shared(&mut services);
     let names = Names::assign(&services, &project.name);
     let mut scenario = default_scenario(file, runtime, &services, overrides.as_ref())?;
+    rollout::adapt_defaults(&mut scenario, &services, overrides.as_ref(), sets);
     let mut comments = Vec::from(COMMENTS.map(|(key, text)| (key.to_string(), text.to_string())));
     let mut kinds = Vec::new();
     for index in 0..services.len() {

@@ -8,7 +8,9 @@ use super::source::{Location, Remarks};
 use super::volumes::{self, Mount};
 use super::words;
 use super::yaml::{Fields, Node, Value};
+use crate::programs::rollout::{UpdateConfig, UpdateOrder};
 use squall_engine::scenario::error::closest_match;
+use squall_engine::units::Span;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -51,6 +53,8 @@ pub(super) struct Service {
     pub(super) user: Option<String>,
     pub(super) stop_signal: Option<String>,
     pub(super) stop_timeout: Option<Duration>,
+    pub(super) has_init: bool,
+    pub(super) update: UpdateConfig,
     /// The keys of the service's `x-squall`.
     pub(super) overrides: Option<Node>,
 }
@@ -120,15 +124,16 @@ pub(super) fn read(
         user: fields.take_text("user")?,
         stop_signal: fields.take_text("stop_signal")?,
         stop_timeout: stop_timeout.as_ref().map(health::duration).transpose()?,
+        has_init: fields.take("init").map_or(Ok(false), |node| node.boolean())?,
+        update: read_update_config(deploy.take_fields("update_config")?, remarks)?,
         overrides: fields.take("x-squall"),
         at,
     };
     if service.image.is_none() && service.build.is_none() {
         return Err(service.at.error(format!("`{name}` has neither `image` nor `build`")));
     }
-    // Drop `init` and `platform` if they ask for what every node has: an init, and the host's CPU.
+    // Drop `platform` if it asks for the host's CPU.
     fields.entries.retain(|(key, node)| match (key.as_str(), node.text()) {
-        ("init", Ok("true")) => false,
         ("platform", Ok("linux/amd64")) => !cfg!(target_arch = "x86_64"),
         ("platform", Ok("linux/arm64" | "linux/arm64/v8")) => !cfg!(target_arch = "aarch64"),
         _ => true,
@@ -349,4 +354,25 @@ fn read_restart(
         }
         _ => Err(node.expected("no, always, on-failure or unless-stopped")),
     }
+}
+
+fn read_update_config(
+    mut fields: Fields,
+    remarks: &mut Remarks,
+) -> Result<UpdateConfig, ComposeError> {
+    let parallelism = fields.take("parallelism").map(|node| node.count()).transpose()?;
+    let delay = fields.take("delay").as_ref().map(health::duration).transpose()?;
+    let order = match fields.take("order") {
+        Some(node) if node.text()? == "start-first" => UpdateOrder::StartFirst,
+        Some(node) if node.text()? != "stop-first" => {
+            return Err(node.expected("stop-first or start-first"));
+        }
+        _ => UpdateOrder::StopFirst,
+    };
+    fields.finish(remarks);
+    Ok(UpdateConfig {
+        parallelism,
+        order,
+        delay: Span::nanos(delay.unwrap_or_default().as_nanos() as u64),
+    })
 }

@@ -12,6 +12,7 @@ mod ready;
 mod recorded_host;
 pub mod released;
 mod request;
+pub mod rollout;
 mod session;
 mod template;
 mod test_part;
@@ -91,6 +92,10 @@ pub struct Config {
     /// How `operations` are compared with sequential runs, and between replicas.
     #[serde(skip_serializing_if = "is_default")]
     pub compare: Compare,
+    /// The services to replace under traffic, each as `SERVICE`, `SERVICE=IMAGE` or
+    /// `SERVICE.KEY=VALUE`. Half of the seeds roll back.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rollout: Vec<String>,
     /// When the run's clock starts. With `ready`, the workload and the faults wait until all
     /// programs are ready and `setup` has run.
     #[serde(skip_serializing_if = "is_default")]

@@ -1,5 +1,6 @@
 //! The table `[config.programs.KIND]`.
 
+use super::rollout::UpdateConfig;
 use super::{Limits, MAX_CPUS, Ready, Restart, Role, environment, is_default};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -104,6 +105,16 @@ pub struct Program {
     /// The signal with which a `restart` fault stops the program. Default: the image's, or SIGTERM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stop_signal: Option<String>,
+    /// Whether a container has an init process, as with Compose's `init: true`. Otherwise the
+    /// program ignores a stop signal that it does not handle, as process 1 does.
+    #[serde(skip_serializing_if = "is_default")]
+    pub init_process: bool,
+    /// How a rollout replaces the nodes: `parallelism`, `delay` and `order`, as in Compose.
+    #[serde(skip_serializing_if = "is_default")]
+    pub update_config: UpdateConfig,
+    /// Set by squall on the nodes that run only during a `start-first` rollout of this kind.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub surge_of: Option<String>,
     /// The kinds whose nodes must be ready, or have run for 5s, before the program starts for the
     /// first time.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -195,6 +195,7 @@ impl Config {
             session,
             compare,
             api: Vec::new(),
+            rollout: Vec::new(),
             operations_from: None,
             needs,
             slow: self.slow,

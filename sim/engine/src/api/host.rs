@@ -3,7 +3,7 @@
 
 use crate::api::crash_points::CrashStates;
 use crate::api::effect::StagedEffects;
-use crate::api::machine::{MachineClock, MachineInput, MachineOutput};
+use crate::api::machine::{MachineClock, MachineInput, MachineOutput, RolloutPoll, RolloutStep};
 use crate::api::monitor::{HistoryOf, Properties};
 use crate::api::node::{Context, Node, Session};
 pub use crate::api::node_env::NodeEnv;
@@ -188,6 +188,12 @@ pub trait Host<P: Protocol> {
     #[doc(hidden)]
     fn request_stop(&mut self, node: NodeId) {
         let _ = node;
+    }
+
+    /// Returns the next steps of a rollout of real programs.
+    #[doc(hidden)]
+    fn poll_rollout(&mut self, _: &RolloutPoll) -> Vec<RolloutStep> {
+        Vec::new()
     }
 
     /// Returns how long a real program may take to shut down.

@@ -1,8 +1,8 @@
 //! The machine below a node that is a real program. Its kernel keeps sending and receiving packets
 //! while the program is paused or after it was killed.
 
-use crate::base::ids::{LocalTime, NodeId, WallTime};
-use crate::base::units::Span;
+use crate::base::ids::{LocalTime, NodeId, Time, WallTime};
+use crate::base::units::{Ratio, Span, SpanRange};
 use crate::config::scenario::fault::{Fault, KindSpec, Unsynced};
 
 /// The clocks of a machine.
@@ -107,4 +107,36 @@ impl<M> Default for MachineOutput<M> {
             no_effect: None,
         }
     }
+}
+
+/// Asks the host for the next steps of a rollout.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RolloutPoll {
+    /// The index of the fault in the plan.
+    pub fault: u32,
+    pub nodes: Vec<NodeId>,
+    pub back: Ratio,
+    pub down: SpanRange,
+    pub seed: u64,
+    pub now: Time,
+    /// Whether the fault has ended, which the calm can cause early.
+    pub is_over: bool,
+}
+
+/// A step of a rollout. A list of steps without `Wait` completes the rollout.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RolloutStep {
+    Announce(String),
+    Wake(NodeId),
+    /// Shuts a node down, and keeps it down until `Start`.
+    Stop(NodeId),
+    Start {
+        node: NodeId,
+        is_new: bool,
+    },
+    Wait(Span),
 }

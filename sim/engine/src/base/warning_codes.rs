@@ -245,6 +245,9 @@ warning_codes! {
     /// In an experiment, a request had an effect although it was rejected. If `checks.deny` names
     /// this code, that violates `workload`.
     RejectedEffect = "rejected-effect", Warning;
+    /// A container did not exit within its grace period, and was killed. Process 1 ignores a stop
+    /// signal that it does not handle, and a shell does not pass it on.
+    StopTimeout = "stop-timeout", Warning;
 }
 
 impl Waiver {

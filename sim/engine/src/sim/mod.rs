@@ -126,8 +126,9 @@ pub struct Sim<P: Protocol, D: Decider = SeededDecider, H: Host<P> = NativeHost<
     core: Core,
     storm: Storm,
     config: P::Config,
-    /// Configurations that nodes boot with after a restart, both as JSON and parsed.
-    configs: Vec<(serde_json::Value, P::Config)>,
+    /// Configurations that nodes boot with after a restart, both as JSON and parsed. Each has the
+    /// index of the one that it replaced.
+    configs: Vec<(serde_json::Value, P::Config, Option<u32>)>,
     decider: D,
     host: H,
     /// Messages that are in flight or in an inbox, keyed by envelope id.

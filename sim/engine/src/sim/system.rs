@@ -7,7 +7,7 @@ use crate::api::decider::Decider;
 use crate::api::event::EventKind;
 use crate::api::fault_points::EnabledPoint;
 use crate::api::host::{Host, MessageOf};
-use crate::api::machine::{FaultNotice, MachineInput};
+use crate::api::machine::{FaultNotice, MachineInput, RolloutPoll, RolloutStep};
 use crate::api::monitor::Moment;
 use crate::api::protocol::{Change, Protocol};
 use crate::base::ids::{EventId, NodeId, Time};
@@ -247,8 +247,21 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         let config = merge_config(current.unwrap_or(&self.core.plan.config), keys);
         let typed = serde::Deserialize::deserialize(&config);
         let typed = typed.expect("the configurations of restarts were checked with the scenario");
-        self.core.nodes[node.index()].config = Some(self.configs.len() as u32);
-        self.configs.push((config, typed));
+        let previous = self.core.nodes[node.index()].config.replace(self.configs.len() as u32);
+        self.configs.push((config, typed, previous));
+    }
+
+    fn undo_configure(&mut self, node: NodeId) {
+        let config = &mut self.core.nodes[node.index()].config;
+        *config = config.and_then(|index| self.configs[index as usize].2);
+    }
+
+    fn wake(&mut self, node: NodeId) {
+        self.core.wake_machine(node.index());
+    }
+
+    fn poll_rollout(&mut self, poll: &RolloutPoll) -> Vec<RolloutStep> {
+        self.host.poll_rollout(poll)
     }
 
     fn begin_at_step(&mut self, node: NodeId, position: u64, fault: u32) {

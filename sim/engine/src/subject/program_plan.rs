@@ -67,6 +67,9 @@ plan_keys! {
     Experiment = "experiment",
     /// Set if a thread that loops in a virtual machine waits for the stalled threads.
     ReleasesStalls = "releases_stalls",
+    /// Set if only a container's first process gets the stop signal, and if the name server omits
+    /// the containers that are down.
+    StopsLikeDocker = "stops_like_docker",
     /// A [`DelayScript`].
     DelayScript = DelayScript::KEY,
 }

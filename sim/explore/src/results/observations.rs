@@ -123,6 +123,13 @@ impl ObservationTotals {
 
     fn merge_services(&mut self, more: &Observations) {
         self.rows.succeeded_operations.extend(more.succeeded_operations.iter().cloned());
+        for row in &more.rollout_requests {
+            let rows = &mut self.rows.rollout_requests;
+            match rows.binary_search_by(|it| (&it.0, &it.1).cmp(&(&row.0, &row.1))) {
+                Ok(index) => rows[index].2 += row.2,
+                Err(index) => rows.insert(index, row.clone()),
+            }
+        }
         self.rows.masked_fields.extend(more.masked_fields.iter().cloned());
         let counts = self.rows.effective_experiments.into_iter().chain(more.effective_experiments);
         self.rows.effective_experiments = counts.reduce(u64::saturating_add);

@@ -35,6 +35,10 @@ impl Shrinker<'_, '_> {
         if ProgramPlan(&self.best).has(PlanKey::Experiment) {
             return;
         }
+        // A rollout needs all of its nodes, time and traffic, or its fix could not be verified.
+        if self.best.faults.iter().any(|fault| fault.spec().rollout.is_some()) {
+            return self.remove_single_items(PlanList::Faults);
+        }
         let effort = if self.has_declared_operations() { DECLARED_EFFORT } else { 1 };
         self.limits.runs = self.limits.runs.min(RUNS_MAX * u64::from(effort));
         if self.class == ViolationClass::Load {

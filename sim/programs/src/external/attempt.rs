@@ -6,7 +6,7 @@ use crate::config::{Config, LOCAL_HOSTS, kind_of};
 use crate::host::Run;
 use crate::http1::{Decoder, Head, Part};
 use crate::redirect::{MAX_HOPS, Redirect};
-use crate::requests::{Connection, Side, Status};
+use crate::requests::{Connection, FailureKind, Side, Status};
 use squall::prelude::*;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response, TapEnd};
 
@@ -83,7 +83,9 @@ impl Attempt {
         let mut status = match self.connection.ended.first() {
             None if has_begun && is_stream.unwrap_or(is_timeout) => Status::Succeeded,
             _ if is_closed && !is_established => Status::Failed(REFUSED.to_string()),
-            _ if is_timeout => Status::Failed(format!("no response within {}", cx.timeout)),
+            _ if is_timeout => {
+                Status::Failed(format!("{} within {}", FailureKind::NO_RESPONSE, cx.timeout))
+            }
             _ if self.hop.request == Request::Connect
                 && cx.response.accepted.contains(&self.id) =>
             {

@@ -12,13 +12,14 @@ pub(crate) use request::validate;
 pub(crate) use route::{Origin, Route};
 
 use crate::config::{Config, initial_nodes_of, kind_of};
-use crate::host::Run;
+use crate::host::{Run, client_target};
 use attempt::{Context, Hop};
 use request::{Declared, Request};
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::engine::scenario::tables::TimeLimit;
 use squall::prelude::*;
+use squall::sorted::VecSet;
 use squall_tracer::ipc::{Input, Response};
 
 const DEFAULT_RECOVERY: Span = Span::secs(60);
@@ -65,6 +66,14 @@ impl ExternalClient {
             for node in declared.nodes {
                 add(node, declared.port, declared.request.clone(), Origin::Declared);
             }
+        }
+        // The requests of built-in clients to a node that is down reach no socket, and so are not
+        // counted as refused.
+        if plan.checks.rollout_failures().is_some()
+            && let Some((kind, port)) = client_target(plan, config)
+        {
+            initial_nodes_of(&kind, roster)
+                .for_each(|node| add(node, port, Request::get("/"), Origin::Port));
         }
         let mut sidecars = Vec::new();
         // Under `squall exec`, the tests are the users of the ports.
@@ -135,6 +144,12 @@ impl ExternalClient {
         };
         self.routes.iter().any(is_open)
             && cluster.time() < self.planned_end + limit + limit + MAX_EXTRA_WAIT
+    }
+
+    /// Makes the next request of each route due now. Returns the nodes that must run for that.
+    pub(crate) fn hasten(&mut self) -> VecSet<NodeId> {
+        self.routes.iter_mut().for_each(|route| route.due = None);
+        self.routes.iter().map(|route| route.node).collect()
     }
 
     /// Records the requests that failed while `node` was down.

@@ -39,7 +39,7 @@ pub(crate) struct Route {
     /// Whether the port is known to speak the protocol of `request`.
     is_identified: bool,
     /// When the next request is due, measured from the first boot. `None` means immediately.
-    due: Option<Span>,
+    pub(super) due: Option<Span>,
     attempt: Option<Attempt>,
     /// Whether responses never end. This is known once a request has succeeded.
     is_stream: Option<bool>,

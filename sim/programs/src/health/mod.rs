@@ -45,6 +45,7 @@ use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::{ErrorCounts, Observations, ProtocolWarning};
 use squall::prelude::*;
+use squall::sorted::VecSet;
 use squall_tracer::ipc::{Input, Request, Response};
 use timeline::{Moment, Timeline};
 
@@ -77,6 +78,8 @@ pub(crate) struct Health {
     pub(crate) requests: Requests,
     /// The node kinds that were observed to do nothing but generate load.
     pub(crate) load_generators: Vec<String>,
+    /// Describes each container that was killed at the end of its grace period.
+    pub(crate) forced_stops: VecSet<String>,
     /// The time of the latest tracer request.
     now: Time,
 }
@@ -178,6 +181,7 @@ pub(crate) fn update_outcome(
     let mut warnings = Vec::new();
     let (mut findings, unjudged) =
         Findings::collect(run, (plan, config), &table, &external, &timeline);
+    findings.rollout = crate::rollout::Traffic::collect(run, &table, &external.routes);
     if outcome.ending == Ending::Passed {
         let mut epilogue = Epilogue::new(run, outcome, tracker);
         let result = check_servers(&mut epilogue, plan, config, &table, &timeline);
@@ -210,6 +214,8 @@ pub(crate) fn update_outcome(
         }
     }
     let health = run.health();
+    let forced = health.forced_stops.iter().take(MAX_WARNINGS).cloned();
+    warnings.extend(forced.map(|it| Moment::START.warning(Waiver::StopTimeout.name(), it, 1)));
     warnings.extend(diagnose_loopback(&health, roster, outcome));
     let violation = outcome.violation();
     if violation.is_none_or(|it| it.property != log_patterns::PROPERTY || it.reason != "panic") {

@@ -22,7 +22,7 @@ pub(super) fn list(run: &Run, config: &Config, routes: &[Route]) -> Vec<(String,
             || run.cluster().driver_nodes().any(|it| it == node)
     };
     let nodes = |kind| initial_nodes_of(kind, &run.roster);
-    let kinds = config.programs.keys().map(String::as_str);
+    let kinds = config.programs.iter().filter(|it| it.1.surge_of.is_none()).map(|it| it.0.as_str());
     let servers = kinds.filter(|kind| nodes(kind).any(|it| health.network.is_reachable(it)));
     servers.map(|kind| (kind.to_string(), nodes(kind).any(is_reached))).collect()
 }

@@ -61,6 +61,7 @@ pub(crate) struct Findings {
     /// See [`DeclaredWorkload::list_rejections`].
     rejections: VecMap<String, (VecSet<u16>, Option<u16>)>,
     pub(crate) links: Links,
+    pub(crate) rollout: crate::rollout::Traffic,
     pub(crate) trial: Option<squall_experiments::Trial>,
     pub(crate) read_back_end: Time,
     /// The JSON pointers that matched no successful response, each with its error message.
@@ -267,7 +268,9 @@ fn describe_waiver(operation: &str) -> String {
 fn final_window(run: &Run, plan: &Plan, timeline: &Timeline) -> Span {
     let is_impaired = |node| {
         run.machine(node).unfinished.has_fault()
-            || run.cluster().is_lost(node) && !run.roster.is_spare(node)
+            || run.cluster().is_lost(node)
+                && !run.roster.is_spare(node)
+                && !run.rollouts.borrow().is_standby(node)
     };
     if plan.scenario.calm == Span::ZERO || run.roster.nodes().any(is_impaired) {
         return Span::ZERO;

@@ -73,7 +73,7 @@ impl Containers {
         }
     }
 
-    pub(super) fn remove(&mut self, node: NodeId) {
+    pub(crate) fn remove(&mut self, node: NodeId) {
         self.existing.remove(&node);
     }
 

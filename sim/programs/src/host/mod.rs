@@ -29,7 +29,7 @@ pub(crate) use progress::{
     ClusterProgress, CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Shortcut, Status,
 };
 pub(crate) use protocol::{OperationOf, ProgramProtocol};
-pub(crate) use run::Run;
+pub(crate) use run::{Run, client_target};
 pub(crate) use settings::{TracerOptions, can_lose_power, may_have_disk_faults};
 
 use crate::assertions;
@@ -38,7 +38,9 @@ use crate::process::Timer;
 use squall::engine::crash_points::CrashStates;
 use squall::engine::effect::StagedEffects;
 use squall::engine::host::{Host, HostError, Input, MessageOf, NodeEnv, Script};
-use squall::engine::machine::{MachineClock, MachineInput, MachineOutput};
+use squall::engine::machine::{
+    MachineClock, MachineInput, MachineOutput, RolloutPoll, RolloutStep,
+};
 use squall::engine::processes::TryContext;
 use squall::prelude::*;
 use squall_tracer::ipc;
@@ -109,6 +111,7 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
     fn show(&self, node: NodeId, view: &mut View) {
         if let Some(state) = self.node(node) {
             state.view(view);
+            self.run.rollouts.borrow().view(node, view);
             self.run.assertions.view(node, view);
         }
     }
@@ -179,6 +182,10 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
         }
     }
 
+    fn poll_rollout(&mut self, poll: &RolloutPoll) -> Vec<RolloutStep> {
+        self.run.rollouts.borrow_mut().poll(&self.run, poll)
+    }
+
     fn stop_timeout(&mut self, node: NodeId) -> Span {
         self.nodes[node.index()].as_mut().map_or(Span::ZERO, |it| P::process(it).stop_timeout())
     }
@@ -211,6 +218,7 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
                 | MachineInput::Wipe { .. }
         ) {
             run.cluster().record_crash(node);
+            run.rollouts.borrow().on_down(run, node);
         }
         let activity = match input {
             MachineInput::Crash { unsynced, seed } => {

@@ -18,6 +18,7 @@ use crate::external::ExternalClient;
 use crate::health::{Health, ResponseLimits};
 use crate::log_patterns::LogPatterns;
 use crate::process::{StdoutUse, Supervisor, Survivor};
+use crate::rollout::Rollouts;
 use crate::transcript::Transcript;
 use squall::RunHandles;
 use squall::cleanup;
@@ -77,6 +78,9 @@ pub(crate) struct Run {
     pub(crate) allows_exits: bool,
     /// False for plans from before release 0.1.5, which keep their rules of recovery.
     pub(crate) compares_recovery: bool,
+    /// See `PlanKey::StopsLikeDocker`.
+    pub(crate) stops_like_docker: bool,
+    pub(crate) rollouts: RefCell<Rollouts>,
     pub(crate) response_limits: Option<ResponseLimits>,
     /// The kind of node and the port to which built-in clients connect.
     client_target: Option<(String, u16)>,
@@ -181,6 +185,8 @@ impl Run {
             health: RefCell::new(Health::new(config, &roster)),
             external: RefCell::new(ExternalClient::new(plan, config, &roster)),
             compares_recovery: options.compares_recovery,
+            stops_like_docker: options.stops_like_docker,
+            rollouts: RefCell::new(Rollouts::new(plan, config, &roster)),
             response_limits: ResponseLimits::of(plan),
             survivors: RefCell::default(),
             interleaving: RefCell::new(Interleaving::new(stdout)),
@@ -537,7 +543,7 @@ fn check_commands_installed(config: &Config, roster: &Roster) -> Result<(), Plan
     Ok(())
 }
 
-fn client_target(plan: &Plan, config: &Config) -> Option<(String, u16)> {
+pub(crate) fn client_target(plan: &Plan, config: &Config) -> Option<(String, u16)> {
     if plan.cluster.clients == 0 {
         return None;
     }

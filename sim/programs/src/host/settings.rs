@@ -22,6 +22,7 @@ pub(crate) struct TracerOptions {
     pub(crate) shuffles_addresses: bool,
     pub(crate) continues_after_assertions: bool,
     pub(crate) releases_stalls: bool,
+    pub(crate) stops_like_docker: bool,
     pub(crate) compares_recovery: bool,
     /// The duration of the run before it was shrunk.
     pub(crate) original_duration: Option<Span>,

@@ -367,6 +367,13 @@ impl Process {
         if matches!(self.state, State::Stopping) {
             let (timeout, signal) = (self.stop_timeout(), self.stop_signal());
             cx.note(format_args!("did not exit within {timeout} of {signal}"));
+            if self.run.stops_like_docker && self.supervisor.config.has_image() {
+                let sentence = format!(
+                    "{} was killed, because its process 1 did not exit within {timeout} of {signal}",
+                    self.name
+                );
+                self.run.health().forced_stops.insert(sentence);
+            }
             cx.halt("its program is killed");
         }
     }

@@ -141,7 +141,13 @@ impl Supervisor {
     pub(crate) fn boot(&mut self, run: &Run, has_stdin: bool, seed: u64) -> Input {
         self.has_stdin = has_stdin;
         run.external().on_boot(run, self.node);
-        run.cluster().set_status(self.node, Status::Starting);
+        let is_standby = run.rollouts.borrow().is_standby(self.node);
+        if is_standby {
+            (self.stage, self.is_ready) = (Stage::Idle, true);
+        }
+        run.addresses.borrow_mut().set_listed(self.node, !is_standby);
+        run.cluster()
+            .set_status(self.node, if is_standby { Status::Absent } else { Status::Starting });
         Input::Boot(Box::new(launch::boot(&self.config, self.node, run, seed)))
     }
 
@@ -328,6 +334,8 @@ impl Supervisor {
         command.is_program = words == self.config.command;
         if command.is_program {
             command.stop_signal = crate::image::stop_signal(&self.config);
+            command.stops_as_container = run.stops_like_docker && self.config.has_image();
+            command.is_init = !self.config.init_process;
         }
         let id = run.next_job_id();
         self.inputs.push(Input::Spawn(id, Box::new(command)));

@@ -74,15 +74,46 @@ impl Exchange {
             // Not a failure: the client closed at the instant data arrived, so it was not waiting.
             TapEnd::ClientClosed if self.last_data == Some(now) => return,
             TapEnd::Overflow => return,
-            TapEnd::ClientClosed => "the client gave up",
-            TapEnd::ServerClosed => "connection closed",
-            TapEnd::Refused => "connection refused",
-            TapEnd::Reset => "connection reset",
-            TapEnd::TimedOut => "connection timed out",
-            TapEnd::Unreachable => "no route to host",
+            _ => describe_end(end),
         };
         self.is_truncated = self.last_data.is_some();
         self.status = Status::Failed(problem.to_string());
+    }
+}
+
+/// How a request has failed.
+#[derive(Clone, Copy)]
+pub(crate) enum FailureKind {
+    Refused,
+    Cut,
+    Timeout,
+    /// The response reports a server error.
+    Response,
+}
+
+/// Each end of a connection that fails its requests, and the text of their [`Status::Failed`].
+const ENDS: [(TapEnd, &str, FailureKind); 6] = [
+    (TapEnd::ClientClosed, "the client gave up", FailureKind::Timeout),
+    (TapEnd::ServerClosed, "connection closed", FailureKind::Cut),
+    (TapEnd::Refused, "connection refused", FailureKind::Refused),
+    (TapEnd::Reset, "connection reset", FailureKind::Cut),
+    (TapEnd::TimedOut, "connection timed out", FailureKind::Timeout),
+    (TapEnd::Unreachable, "no route to host", FailureKind::Refused),
+];
+
+fn describe_end(end: TapEnd) -> &'static str {
+    ENDS.iter().find(|it| it.0 == end).expect("only an overflow is no failure").1
+}
+
+impl FailureKind {
+    /// Begins the text of the external client's timeouts.
+    pub(crate) const NO_RESPONSE: &str = "no response";
+
+    pub(crate) fn of(failure: &str) -> FailureKind {
+        if failure.starts_with(FailureKind::NO_RESPONSE) {
+            return FailureKind::Timeout;
+        }
+        ENDS.iter().find(|it| it.1 == failure).map_or(FailureKind::Response, |it| it.2)
     }
 }
 

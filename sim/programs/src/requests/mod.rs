@@ -9,7 +9,7 @@ mod resp;
 mod table;
 mod transcript;
 
-pub(crate) use connection::{Connection, Route};
+pub(crate) use connection::{Connection, FailureKind, Route};
 pub(crate) use protocol::Side;
 pub(crate) use table::{Peers, Sample, Source, Table, count_samples};
 pub(crate) use transcript::is_transcribed;

@@ -45,6 +45,9 @@ pub(super) fn judge(
             judge_suspects(plan, length, suspects, &findings, outcome, run)?;
         }
     }
+    findings
+        .rollout
+        .judge(plan, outcome, &|| Ok(run(&without_faults(plan, Span::ZERO), &[])?.rollout))?;
     if outcome.ending == Ending::Passed && findings.has_faults {
         judge_links(plan, &findings.links, outcome, run)?;
     }

@@ -96,6 +96,7 @@ fn plan_boot(document: &Document) -> Result<Plan, ScenarioError> {
         "config.start=ready",
         "cluster.clients=0",
         "faults=[]",
+        "config.rollout=[]",
         "chaos={}",
         "workload={}",
         "checks={}",

@@ -46,7 +46,8 @@ const STARTUP_EVENTS: u64 = 400;
 /// is simulated in Rust.
 const EVENT_COST: u64 = 25;
 /// The keys of `[config]` that apply to the whole run. A restart fault cannot override them.
-const RUN_KEYS: [&str; 14] = [
+const RUN_KEYS: [&str; 15] = [
+    "rollout",
     "api",
     "compare",
     "protos",
@@ -88,6 +89,9 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             return Ok((scenario, config));
         }
         derivation::require_derived(document)?;
+        if let Some(expanded) = squall_config::programs::rollout::expand(document)? {
+            return self.typed(&expanded);
+        }
         if let Some(subject) = P::WORKLOAD_SUBJECT
             && ["workload", "operations", "operations_from"]
                 .iter()

@@ -52,6 +52,7 @@ impl SplitPlan {
             )?,
             compares_recovery: take_key(&mut plan.config, PlanKey::ComparesRecovery)?,
             releases_stalls: take_key(&mut plan.config, PlanKey::ReleasesStalls)?,
+            stops_like_docker: take_key(&mut plan.config, PlanKey::StopsLikeDocker)?,
             original_duration: take_key(&mut plan.config, PlanKey::OriginalDuration)?,
         };
         let delay_script = take_key(&mut plan.config, PlanKey::DelayScript)?;
@@ -81,11 +82,17 @@ impl SplitPlan {
 
 /// Adds the default keys to a new plan. Older stored plans lack them, and so behave as before.
 pub(super) fn add_defaults(table: &mut Value, scenario: &Scenario, config: &Config) {
-    if find_name_fault(scenario).is_some() || config.programs.values().any(Program::has_image) {
+    if find_name_fault(scenario).is_some() {
         table[PlanKey::NameServer.name()] = true.into();
     }
     if config.programs.values().any(|program| program.limits.stall_sync.is_some()) {
         table[PlanKey::ReleasesStalls.name()] = true.into();
+    }
+    if config.programs.values().any(Program::has_image)
+        || crate::rollout::has_rollout(&scenario.faults)
+    {
+        table[PlanKey::NameServer.name()] = true.into();
+        table[PlanKey::StopsLikeDocker.name()] = true.into();
     }
     table[PlanKey::ComparesRecovery.name()] = true.into();
     table[PlanKey::ShufflesAddresses.name()] = true.into();

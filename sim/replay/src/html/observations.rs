@@ -81,6 +81,10 @@ pub(super) fn push_comparison(page: &mut String, observations: &Observations) {
     let fields =
         comparison.differences.iter().map(|it| text_row(&it.each_ref().map(String::as_str)));
     push("Differences", vec!["field", own, other], fields.collect());
+    let requests = observations.rollout_requests.iter();
+    let rows =
+        requests.map(|(phase, result, count)| text_row(&[phase, result, &count.to_string()]));
+    push("Requests during the rollout", Vec::new(), rows.collect());
     push(
         "Masked fields",
         Vec::new(),

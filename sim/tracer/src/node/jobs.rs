@@ -23,6 +23,8 @@ pub(super) struct Job {
     terminated: Option<BTreeSet<Tid>>,
     stop_signal: i32,
     ends_with_first_process: bool,
+    stops_as_container: bool,
+    is_init: bool,
     stdin: Option<OwnedFd>,
     /// Bytes for standard input that do not fit into the pipe yet.
     unwritten: VecDeque<u8>,
@@ -79,6 +81,8 @@ impl Node {
             terminated: None,
             stop_signal: command.stop_signal.unwrap_or(libc::SIGTERM),
             ends_with_first_process: command.ends_with_first_process,
+            stops_as_container: command.stops_as_container,
+            is_init: command.is_init,
             stdin: spawned.stdin,
             unwritten: VecDeque::new(),
             closes_stdin: false,
@@ -149,18 +153,27 @@ impl Node {
     }
 
     /// Sends the job's stop signal to its processes that are children of init: the first process
-    /// and any orphans. No process gets it twice.
+    /// and, unless the job is a container, any orphans. No process gets it twice.
     pub(super) fn terminate(&mut self, id: JobId) -> Result<(), Error> {
         let (Some(job), Some(sandbox)) = (self.jobs.get_mut(&id), &self.sandbox) else {
             return Ok(());
         };
-        if job.stop_signal == libc::SIGKILL {
+        if job.stop_signal == libc::SIGKILL || job.stops_as_container && job.status.is_some() {
+            // Without this, each exit would begin to kill the remaining processes again.
+            job.terminated = None;
             return self.kill_job(id);
         }
         let terminated = job.terminated.get_or_insert_default();
         for (pid, process) in self.processes.iter().filter(|(_, process)| process.job == id) {
-            if read_status(process.host_pid)?.ppid == sandbox.init_pid() && terminated.insert(*pid)
-            {
+            let status = read_status(process.host_pid)?;
+            // A blocked signal stays pending even for process 1, which may be in `sigwait`.
+            let is_wanted = (status.sigcgt | status.sigblk) >> (job.stop_signal - 1) & 1 == 1;
+            let is_target = if job.stops_as_container {
+                *pid == job.first && (is_wanted || !job.is_init)
+            } else {
+                status.ppid == sandbox.init_pid()
+            };
+            if is_target && terminated.insert(*pid) {
                 self.threads[pid].tracee.raise(job.stop_signal);
             }
         }

@@ -43,7 +43,7 @@ pub mod fault {
         AddedKeys, Address, AtSite, BeforeSync, Chance, ClientSide, Clock, Clog, Connection,
         ConnectionAction, Crash, Damage, DamageAction, Degrade, Direction, Disk, Dns, Exhaust,
         Fault, FaultKind, FaultSpec, Hold, Join, KindSpec, Lag, LinkEndpoints, Membership,
-        Partition, Pause, Restart, Shape, Slow, Stall, Strobe, SyscallClass, ThreadStall, Unsynced,
-        Wipe, assign_default_names,
+        Partition, Pause, Restart, Rollout, Shape, Slow, Stall, Strobe, SyscallClass, ThreadStall,
+        Unsynced, Wipe, assign_default_names,
     };
 }

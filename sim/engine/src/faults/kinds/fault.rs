@@ -2,6 +2,7 @@
 
 use super::{Fault, FaultBehaviour, FaultKind, FaultSpec, LinkEndpoints, TargetSpec};
 use crate::base::units::SpanRange;
+use crate::config::scenario::budget::BudgetCategory;
 use crate::config::scenario::fault::Target;
 use crate::config::scenario::tables::Scenario;
 
@@ -90,6 +91,11 @@ impl FaultSpec {
     pub(crate) fn selectors(&self) -> impl Iterator<Item = &str> {
         let nodes = self.nodes.iter().flat_map(Target::selectors);
         nodes.chain(own_selectors(self.behaviour())).map(String::as_str)
+    }
+
+    /// A rollout counts against no limit, because its batches decide how many nodes are down.
+    pub(crate) fn budget_claims(&self) -> &'static [BudgetCategory] {
+        if self.rollout.is_some() { &[] } else { self.behaviour().budget_claims() }
     }
 
     pub(crate) fn targets_links(&self) -> bool {

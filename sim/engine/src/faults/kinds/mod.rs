@@ -27,6 +27,7 @@ mod partition;
 mod pause;
 mod restart;
 pub(crate) mod revision;
+mod rollout;
 mod slow;
 mod stall;
 mod tables;
@@ -51,6 +52,7 @@ pub use membership::{ChaosMembership, Membership};
 pub use partition::{ChaosPartition, ClientSide, Partition, Shape};
 pub use pause::{ChaosPause, Pause};
 pub use restart::{ChaosRestart, Restart};
+pub use rollout::Rollout;
 pub(crate) use slow::ActiveSlowdowns;
 pub use slow::{ChaosSlow, Slow};
 pub use stall::{AtSite, ChaosStall, SyscallClass, ThreadStall};
@@ -178,6 +180,8 @@ fault_kinds! {
         /// With `degrade`, `lag`, `hold` or `clog`: affects only messages of this kind, such as
         /// `VoteReply`. Default: all messages.
         message: String,
+        /// With a `restart` of real programs: replaces them in batches, as a deployment does.
+        rollout: Rollout,
     }
     added kinds {
         /// Resets, drops or cuts single connections, while new ones work.

@@ -70,6 +70,9 @@ impl FaultBehaviour for Restart {
         targets: ResolvedTargets,
         cx: &mut FaultContext<'_>,
     ) -> Option<Box<dyn ActiveFault>> {
+        if let Some(rollout) = cx.fault.rollout {
+            return Some(rollout.begin(self, targets.selected_nodes(), cx));
+        }
         let waiting = targets.selected_nodes().iter().copied().collect();
         let mut active = ActiveRestart { restart: self.clone(), waiting, down: Vec::new() };
         // A restart with `config` has an effect even on a node that is down. Without `config`, the

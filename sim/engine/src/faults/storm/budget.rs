@@ -23,7 +23,7 @@ pub(super) fn check_budget(
     {
         return Some(format!("the budget spares {}", system.roster().name(*node)));
     }
-    for claim in fault.behaviour().budget_claims() {
+    for claim in fault.budget_claims() {
         if !is_generated && budget.limit(*claim).is_none() {
             continue;
         }

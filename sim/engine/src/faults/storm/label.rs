@@ -45,6 +45,9 @@ impl Fault {
 
 impl FaultSpec {
     fn magnitude(&self) -> Option<String> {
+        if self.rollout.is_some() {
+            return Some("a rollout".to_string());
+        }
         let kind = self.message.as_ref().map(|kind| format!("only {kind}"));
         match (self.behaviour().magnitude(), kind) {
             (Some(magnitude), Some(kind)) => Some(format!("{magnitude}, {kind}")),

@@ -1,7 +1,7 @@
 //! The interface through which the fault injector observes and manipulates a running cluster.
 
 use crate::api::event::EventKind;
-use crate::api::machine::FaultNotice;
+use crate::api::machine::{FaultNotice, RolloutPoll, RolloutStep};
 use crate::api::protocol::Change;
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::stream::Stream;
@@ -203,6 +203,17 @@ pub trait System {
     fn bury(&mut self, node: NodeId);
     /// Overrides configuration keys for all future boots of a node.
     fn configure(&mut self, node: NodeId, keys: &BTreeMap<String, Value>);
+    /// Undoes the node's latest [`System::configure`] that had any keys.
+    #[doc(hidden)]
+    fn undo_configure(&mut self, _: NodeId) {}
+    /// Makes a real program take a step.
+    #[doc(hidden)]
+    fn wake(&mut self, _: NodeId) {}
+    /// Returns the next steps of a rollout of real programs.
+    #[doc(hidden)]
+    fn poll_rollout(&mut self, _: &RolloutPoll) -> Vec<RolloutStep> {
+        Vec::new()
+    }
     /// Schedules a fault at a position in a node's step sequence. Position `2 * n` is just before
     /// step `n`, and `2 * n + 1` is just after it.
     fn begin_at_step(&mut self, node: NodeId, position: u64, fault: u32);

@@ -40,6 +40,10 @@ pub struct Observations {
     /// The fields that comparisons have skipped, because they vary.
     #[serde(skip_serializing_if = "VecSet::is_empty")]
     pub masked_fields: VecSet<String>,
+    /// How many requests of clients had each result in each phase of a rollout, as (phase, result,
+    /// count) tuples.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rollout_requests: Vec<(String, String, u64)>,
     /// Empty unless an assertion failed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<ObservedFailure>,

@@ -329,6 +329,15 @@ impl ClusterProgress {
         self.members[node.index()].shortcut = Some(shortcut);
     }
 
+    /// Makes a node's program start, and meet its readiness condition, again at its next boot.
+    pub(crate) fn clear_shortcut(&mut self, node: NodeId) {
+        self.members[node.index()].shortcut = None;
+    }
+
+    pub(crate) fn status(&self, node: NodeId) -> Status {
+        self.members[node.index()].status
+    }
+
     /// Returns true if any command that is not skipped has this `purpose`.
     pub(crate) fn has_commands(&self, purpose: CommandPurpose) -> bool {
         self.assignments.iter().any(|it| it.purpose == purpose && !self.is_skipped(it))

@@ -49,15 +49,23 @@ macro_rules! checks_tables {
             /// again after the faults, such as `POST web:8080/orders item=1`.
             #[serde(skip_serializing_if = "Vec::is_empty")]
             requests: Vec<String>,
+            /// For `programs`: how many requests of clients may fail during a rollout. Default: any
+            /// number.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            rollout_failures: Option<u64>,
         }
 
         impl From<Checks> for ChecksFile {
             fn from(mut checks: Checks) -> ChecksFile {
-                let AddedChecks { allow_assertions, deny, responds_within, requests } =
-                    checks.added();
+                let added = checks.added();
                 checks.set_added(&AddedChecks::default());
                 ChecksFile {
-                    $($field: checks.$field,)+ allow_assertions, deny, responds_within, requests
+                    $($field: checks.$field,)+
+                    allow_assertions: added.allow_assertions,
+                    deny: added.deny,
+                    responds_within: added.responds_within,
+                    requests: added.requests,
+                    rollout_failures: added.rollout_failures,
                 }
             }
         }
@@ -66,14 +74,17 @@ macro_rules! checks_tables {
             type Error = &'static str;
 
             fn try_from(file: ChecksFile) -> Result<Checks, Self::Error> {
-                let ChecksFile { $($field,)+ allow_assertions, deny, responds_within, requests } =
-                    file;
-                let mut checks = Checks { $($field,)+ };
+                let mut checks = Checks { $($field: file.$field,)+ };
                 if checks.roles.keys().any(|role| role.starts_with(RESERVED_PREFIX)) {
                     return Err("a name must not begin with a NUL character");
                 }
-                let added = AddedChecks { allow_assertions, deny, responds_within, requests };
-                checks.set_added(&added);
+                checks.set_added(&AddedChecks {
+                    allow_assertions: file.allow_assertions,
+                    deny: file.deny,
+                    responds_within: file.responds_within,
+                    requests: file.requests,
+                    rollout_failures: file.rollout_failures,
+                });
                 Ok(checks)
             }
         }
@@ -143,9 +154,17 @@ struct AddedChecks {
     deny: Vec<Denial>,
     responds_within: Option<Span>,
     requests: Vec<String>,
+    rollout_failures: Option<u64>,
 }
 
 impl Checks {
+    /// Returns the key `rollout_failures`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rollout_failures(&self) -> Option<u64> {
+        self.added().rollout_failures
+    }
+
     /// Returns the key `responds_within`.
     #[doc(hidden)]
     #[must_use]

@@ -49,12 +49,12 @@ impl Validator<'_> {
         let faults = &self.faults;
         let fault = &faults[index];
         let Some(at) = fixed_start_time(fault) else { return Ok(()) };
-        for claim in fault.behaviour().budget_claims() {
+        for claim in fault.budget_claims() {
             let mut nodes = self.guaranteed_targets(fault);
             for (other, earlier) in faults.iter().enumerate() {
                 let has_started = fixed_start_time(earlier)
                     .is_some_and(|has_started| (has_started, other) < (at, index));
-                let claims = earlier.behaviour().budget_claims().contains(claim);
+                let claims = earlier.budget_claims().contains(claim);
                 if has_started
                     && claims
                     && (*claim == BudgetCategory::Wiped || is_still_active(earlier, at))

@@ -97,6 +97,8 @@ impl Validator<'_> {
             ("recovers_within", message.to_string())
         } else if !info.recovery && !checks.requests().is_empty() {
             ("requests", "`requests` is for the protocol `programs`".to_string())
+        } else if !info.recovery && checks.rollout_failures().is_some() {
+            ("rollout_failures", "`rollout_failures` is for the protocol `programs`".to_string())
         } else if checks.responds_within().is_some() && !info.recovery {
             let message = "`responds_within` is for the protocol `programs`; use `progress_within`";
             ("responds_within", message.to_string())

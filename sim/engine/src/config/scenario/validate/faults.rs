@@ -122,6 +122,13 @@ impl Validator<'_> {
             let at = steps!["faults", index, "before_sync"];
             return self.key_error(&at, "`before_sync` needs `crash`");
         }
+        if fault.rollout.is_some() {
+            if !matches!(&fault.kind, KindSpec::Restart(restart) if restart.gap.is_none()) {
+                let at = steps!["faults", index, "rollout"];
+                return self.key_error(&at, "`rollout` needs a `restart` without `gap`");
+            }
+            TableValidator::for_fault(self, index, "rollout").require_programs("rollout")?;
+        }
         if fault.at_site.is_some() {
             if fault.before_sync.is_some() {
                 let at = steps!["faults", index, "at_site"];
