@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 const POINTS_MAX: usize = 20;
+/// A hold before a file lock falls between two transactions of an embedded database.
+const LOCKS: [&str; 2] = ["fcntl", "flock"];
 /// The syscalls that change a file or make it durable.
 const WRITES: [&str; 13] = [
     "write",
@@ -31,6 +33,8 @@ pub(crate) struct Survey {
     pub(crate) changed: BTreeSet<String>,
     /// Calls come before file operations, and later ones first: writes follow checks.
     pub(crate) points: Vec<Point>,
+    /// The file locks before the last write, later ones first. Only holds use them.
+    locks: Vec<Point>,
     /// The nodes that get the request or its calls.
     pub(crate) nodes: BTreeSet<String>,
 }
@@ -38,18 +42,29 @@ pub(crate) struct Survey {
 impl Survey {
     pub(crate) fn new(trial: &Trial, changed: BTreeSet<String>) -> Survey {
         let (mut calls, mut files, mut previous) = (Vec::new(), Vec::new(), "");
-        let mut nodes = BTreeSet::new();
+        let (mut nodes, mut locks, mut later_locks) = (BTreeSet::new(), Vec::new(), Vec::new());
         for step in &trial.steps {
             if !matches!(step.point, Some(Point::File { .. })) {
                 calls.extend(step.point.clone());
                 nodes.extend(Some(step.node.clone()).filter(|it| !it.is_empty()));
             } else if WRITES.contains(&step.text.as_str()) && step.text != previous {
                 files.extend(step.point.clone());
+                locks.append(&mut later_locks);
+            } else if LOCKS.contains(&step.text.as_str()) {
+                later_locks.extend(step.point.clone());
             }
             previous = &step.text;
         }
         let points = files.into_iter().chain(calls).rev().take(POINTS_MAX).collect();
-        Survey { class: trial.replies[&0].class, changed, points, nodes }
+        locks.reverse();
+        Survey { class: trial.replies[&0].class, changed, points, locks, nodes }
+    }
+
+    /// Returns the points of holds, in the order in which they are tried.
+    pub(crate) fn list_holds(&self) -> Vec<Point> {
+        let (calls, writes) =
+            self.points.split_at(self.points.partition_point(|it| matches!(it, Point::Call(_))));
+        [calls, &self.locks[..self.locks.len().min(POINTS_MAX / 2)], writes].concat()
     }
 
     /// Returns the faults after the reply, and then those at each point.
@@ -72,7 +87,7 @@ impl Survey {
 pub(crate) type Race = Option<(usize, Point)>;
 
 /// Returns the simultaneous schedule, and then holds that alternate between the requests.
-pub(crate) fn list_races(points: [&[Point]; 2]) -> Vec<Race> {
+pub(crate) fn list_races(points: &[Vec<Point>; 2]) -> Vec<Race> {
     let holds = (0..POINTS_MAX)
         .flat_map(|index| [0, 1].map(|it| Some((it, points[it].get(index)?.clone()))));
     [None].into_iter().chain(holds.filter(Option::is_some)).collect()

@@ -335,7 +335,8 @@ impl Search {
                     vec![one.0.clone(), Request { client: 1, replica, values, ..other.0.clone() }];
                 let pair =
                     Arc::new(self.new_experiment(requests, Schedule::Simultaneous, reads.clone()));
-                let points = [&one.1.points[..], if is_twin { &[] } else { &other.1.points }];
+                let points =
+                    &[one.1.list_holds(), if is_twin { Vec::new() } else { other.1.list_holds() }];
                 for (index, race) in list_races(points).into_iter().enumerate() {
                     let stage = match (early, index) {
                         (Stage::Unrelated, 1..) => Stage::UnrelatedHolds,
@@ -368,7 +369,7 @@ pub fn vary(plan: &Plan, run: &mut dyn FnMut(Plan) -> Option<Outcome>) -> Option
         Schedule::Fault { repeats, .. } => surveys[0].list_faults(&own, repeats),
         Schedule::Simultaneous | Schedule::Hold(_) => {
             let pair = Experiment { schedule: Schedule::Simultaneous, ..own.clone() };
-            list_races([&surveys[0].points, &surveys[1].points])
+            list_races(&[surveys[0].list_holds(), surveys[1].list_holds()])
                 .iter()
                 .map(|it| apply_race(&pair, it))
                 .collect()

@@ -18,6 +18,9 @@ def get(host: str, path: str) -> tuple[int, str]:
             peer.sendall(f"GET /{path} HTTP/1.0\r\n\r\n".encode())
             text = peer.makefile().read()
         return int(text[9:12]), text.split("\n\n")[1]
+    except (ConnectionResetError, BrokenPipeError):
+        # The listener was closed before it had accepted this connection.
+        return get(host, path)
     except (OSError, ValueError):
         return 502, ""
 

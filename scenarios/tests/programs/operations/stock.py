@@ -8,7 +8,7 @@ import threading
 from pathlib import Path
 
 IS_FIXED, BUG = "FIXED" in os.environ, os.environ.get("BUG")
-FILE = Path("stock")
+FILE, LOCK = Path("stock"), threading.Lock()
 own_orders = 0
 
 
@@ -19,10 +19,11 @@ def call(request: str) -> int:
 
 
 def store(method: str, path: str) -> object:
-    stock = int(FILE.read_text()) if FILE.exists() else 10
-    if method != "GET":
-        Path("new").write_text(path.split("=")[1] if method == "PUT" else str(stock - 1))
-        os.rename("new", FILE)
+    with LOCK:
+        stock = int(FILE.read_text()) if FILE.exists() else 10
+        if method != "GET":
+            Path("new").write_text(path.split("=")[1] if method == "PUT" else str(stock - 1))
+            os.rename("new", FILE)
     return stock
 
 
@@ -47,7 +48,4 @@ def handle(peer: socket.socket) -> None:
 
 listener = socket.create_server(("", 8080))
 while True:
-    if sys.argv[1] == "store":
-        handle(listener.accept()[0])
-    else:
-        threading.Thread(target=handle, args=listener.accept()[:1]).start()
+    threading.Thread(target=handle, args=listener.accept()[:1]).start()

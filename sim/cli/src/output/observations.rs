@@ -97,12 +97,12 @@ fn format_tested(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> 
 
 /// Formats the results of the clients' requests in each phase of a rollout.
 fn format_rollout(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String> {
-    let phases = totals.rows.rollout_requests.chunk_by(|one, other| one.0 == other.0);
-    let format = |rows: &[(String, String, u64)]| {
-        let results = rows.iter().map(|(_, result, count)| format!("{count} × {result}"));
-        format_row(&rows[0].0, &Vec::from_iter(results), paint)
+    let format = |phase: &str| {
+        let rows = totals.rows.rollout_requests.iter().filter(|it| it.0 == phase);
+        let results = rows.map(|(_, result, count)| format!("{count} × {result}"));
+        format_row(phase, &Vec::from_iter(results), paint)
     };
-    phases.flat_map(format).collect()
+    squall_config::programs::rollout::PHASES.map(format).concat()
 }
 
 /// Formats the results of comparisons with the control, with other runs and between replicas.

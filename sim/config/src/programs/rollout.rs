@@ -8,6 +8,8 @@ use serde_json::{Value, json};
 use squall_engine::scenario::{Document, Roster, ScenarioError};
 use squall_engine::units::Span;
 
+/// The phases by which requests are counted, in order.
+pub const PHASES: [&str; 4] = ["jobs", "rollout", "rollback", "afterwards"];
 const OVERRIDE_PREFIX: &str = "config.rollout+=";
 
 /// How a rollout replaces the nodes of a kind, as in Compose's `deploy.update_config`.

@@ -19,6 +19,9 @@ pub(crate) struct Interceptor {
     pub(crate) watch: Option<Watch>,
     pub(crate) steps: Vec<Step>,
     pub(crate) reached: Option<NodeId>,
+    /// The decoders of the connections that each node has opened before time 0. Other runs leave
+    /// those undecoded, because their fingerprints depend on the text of messages.
+    pub(crate) streams: VecMap<NodeId, crate::preview::Streams>,
     /// The clients whose requests are in progress.
     pub(crate) pending: Vec<u32>,
     /// The client whose request has caused the current step of a node.

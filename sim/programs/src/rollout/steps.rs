@@ -18,12 +18,7 @@ pub(super) enum Phase {
 
 impl Phase {
     pub(super) fn name(self) -> &'static str {
-        match self {
-            Phase::Jobs => "jobs",
-            Phase::Rollout => "rollout",
-            Phase::Rollback => "rollback",
-            Phase::Done => "afterwards",
-        }
+        squall_config::programs::rollout::PHASES[self as usize]
     }
 
     pub(super) fn describe(self) -> &'static str {

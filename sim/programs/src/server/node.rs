@@ -53,6 +53,7 @@ impl Program {
     pub(super) fn new(config: &Config, boot: &Boot, run: Rc<Run>, shared: Rc<Shared>) -> Program {
         let program = config.programs.get(kind_of(boot.id, &run.roster));
         let program = crate::image::complete(program.cloned().unwrap_or_default());
+        let streams = run.interceptor.borrow_mut().streams.remove(&boot.id).unwrap_or_default();
         Program {
             process: Process::new(run, boot, program, StdoutUse::Log),
             shared,
@@ -62,7 +63,7 @@ impl Program {
             },
             connections: Vec::new(),
             sent: FixedHasher::new(),
-            streams: preview::Streams::default(),
+            streams,
         }
     }
 

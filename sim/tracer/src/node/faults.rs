@@ -41,6 +41,12 @@ pub(crate) enum Access {
     Write,
 }
 
+fn is_file_lock(call: Call) -> bool {
+    let commands = [libc::F_SETLK, libc::F_SETLKW, libc::F_OFD_SETLK, libc::F_OFD_SETLKW];
+    call.number == libc::SYS_flock
+        || call.number == libc::SYS_fcntl && commands.contains(&(call.arguments[1] as i32))
+}
+
 /// Calls the handler of a syscall, unless a fault makes the syscall fail with `EMFILE`.
 pub(super) fn dispatch_with_faults(cx: &mut Context<'_>) -> Handled {
     let process = &cx.node.processes[&cx.pid];
@@ -138,7 +144,8 @@ impl Node {
             if stalled.is_some() || self.processes[&pid].job != job {
                 continue;
             }
-            if !self.is_in_class(pid, call, class) {
+            let is_listed_lock = id == SyscallFault::LISTING_ID && is_file_lock(call);
+            if !is_listed_lock && !self.is_in_class(pid, call, class) {
                 continue;
             }
             self.faults[index].count += 1;
