@@ -41,7 +41,7 @@ const RUN: &str = "compose.yaml --seed 1";
 
 pub(crate) fn files_outlast_all_faults_but_those_that_recreate() {
     let compose = "
-services: { app: { image: ./image, tmpfs: [/memory], configs: [count] } }
+services: { app: { image: ./image, init: true, tmpfs: [/memory], configs: [count] } }
 configs: { count: { content: '0' } }
 x-squall:
   faults:
@@ -63,6 +63,32 @@ x-squall:
     }
     let warns = |more| project.expect(0, &format!("run {RUN}{more}")).contains("syncs files in /,");
     assert!(warns("") && !warns(" --set faults=[]"));
+}
+
+/// The expectations are those of the same scripts under `unshare -pf`.
+pub(crate) fn process_1_stops_as_in_a_pid_namespace() {
+    let compose = "
+services: { app: { image: ./image, stop_grace_period: 2s } }
+x-squall: { faults: [{ at: 1s, nodes: app, restart: {} }] }";
+    let script = r#"[ $# = 0 ] || trap 'say parent; exit 0' TERM
+        (trap 'say child' TERM; sleep 999 & wait) & wait"#;
+    let project = project("stop", compose, script);
+    for (setting, lines, is_killed) in [
+        ("init_process=false", "", true),
+        ("init_process=true", "", false),
+        ("command=['trap']", "parent", false),
+    ] {
+        let arguments = format!("{RUN} --set config.programs.app.{setting}");
+        assert_eq!(said(&project, &arguments).concat(), lines, "{setting}");
+        assert_eq!(
+            project.expect(0, &format!("run {arguments}")).contains("stop-timeout"),
+            is_killed,
+            "{setting}"
+        );
+    }
+    let manifest =
+        project.with("pod.yaml", "apiVersion: v1\nkind: Pod\n").expect(2, "run pod.yaml");
+    assert!(manifest.contains("Kubernetes manifests are not supported"), "{manifest}");
 }
 
 pub(crate) fn writes_before_time_0_are_durable_except_in_older_plans() {

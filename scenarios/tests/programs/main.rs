@@ -18,7 +18,7 @@ mod snapshots;
 mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
-use operations::api;
+use operations::{api, comparisons};
 use std::process::{Command, ExitCode};
 
 macro_rules! trials {
@@ -49,13 +49,17 @@ fn server_trials(skip: bool) -> impl IntoIterator<Item = Trial> {
 
 /// `.ci/long slow` runs these tests.
 fn slow_trials() -> impl IntoIterator<Item = Trial> {
-    let trials = trials![operations::verify_counts_operations_that_succeed_late,];
+    let trials = trials![
+        operations::verify_counts_operations_that_succeed_late,
+        comparisons::rollout_bugs_are_found_and_the_fix_passes,
+    ];
     trials.map(|trial| trial.with_ignored_flag(true))
 }
 
 fn container_trials() -> impl IntoIterator<Item = Trial> {
     trials![
         containers::files_outlast_all_faults_but_those_that_recreate,
+        containers::process_1_stops_as_in_a_pid_namespace,
         containers::writes_before_time_0_are_durable_except_in_older_plans,
         containers::bind_mounts_keep_their_attributes_and_can_contain_volumes,
         containers::nodes_share_the_files_locks_and_sockets_of_a_volume,
@@ -80,6 +84,9 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         api::derived_operations_find_lost_writes_that_the_control_keeps,
         api::trial_takes_overrides_and_survives_an_operation_that_ends_the_server,
         api::read_back_waits_for_a_value_in_a_shared_session,
+        comparisons::pairs_find_a_lost_update_whose_fix_verifies,
+        comparisons::state_in_memory_is_lost_and_differs_between_replicas,
+        comparisons::rollout_counts_what_clients_see,
     ]
 }
 

@@ -85,7 +85,7 @@ pub(crate) fn list_steps(trial: &Trial) -> Comparison {
     let mut steps = Vec::from_iter(
         trial.steps.iter().map(|it| (it.client.map(|it| it as usize), it.describe())),
     );
-    steps.dedup();
+    steps.dedup_by(|one, other| one == other && one.0.is_some());
     steps.drain(..steps.len().saturating_sub(STEPS_MAX));
     Comparison { requests: requests.collect(), steps, ..Comparison::default() }
 }

@@ -105,6 +105,12 @@ impl Addresses {
         self.version += 1;
     }
 
+    /// Returns true if `name` belongs to a node that has left the name server.
+    pub(crate) fn is_unlisted_name(&self, name: &str, roster: &Roster) -> bool {
+        self.unlisted.iter().any(|id| roster.name(*id) == name || kind_of(*id, roster) == name)
+            || self.aliases.iter().any(|it| it.1 == name && self.unlisted.contains(&it.0))
+    }
+
     /// Adds a node to the name server, or removes it.
     pub(crate) fn set_listed(&mut self, node: NodeId, is_listed: bool) {
         let has_changed =

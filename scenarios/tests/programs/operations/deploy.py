@@ -51,7 +51,7 @@ def serve() -> None:
         except OSError:
             return
         with peer:
-            if request := peer.recv(4096).decode():
+            if request := peer.recv(4096).decode(errors="replace"):
                 status, body = answer(request.split()[1][1:])
                 head = f"HTTP/1.0 {status} Status\r\nContent-Length: {len(body)}\r\n\r\n"
                 peer.sendall((head + body).encode())

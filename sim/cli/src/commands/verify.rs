@@ -393,7 +393,7 @@ impl Case<'_> {
                 self.note_unchanged_programs(console)?;
             }
             console.print_line(&format!("{}   {again}", paint.bold("again")))?;
-        } else if result.verdict == Verdict::Fixed {
+        } else if result.verdict == Verdict::Fixed && result.before.is_some() {
             console.print_line(&describe_remaining_risk(result.passed))?;
         } else if result.verdict == Verdict::Unmeasured
             || result.verdict == Verdict::OutOfTime && verify::needs_measuring(&self.repro)

@@ -147,9 +147,13 @@ impl ExternalClient {
     }
 
     /// Makes the next request of each route due now. Returns the nodes that must run for that.
-    pub(crate) fn hasten(&mut self) -> VecSet<NodeId> {
-        self.routes.iter_mut().for_each(|route| route.due = None);
-        self.routes.iter().map(|route| route.node).collect()
+    pub(crate) fn hasten(&mut self, run: &Run) -> VecSet<NodeId> {
+        let mut nodes = VecSet::new();
+        for route in self.routes.iter_mut().filter(|it| !run.cluster().is_lost(it.node)) {
+            route.due = None;
+            nodes.insert(route.node);
+        }
+        nodes
     }
 
     /// Records the requests that failed while `node` was down.

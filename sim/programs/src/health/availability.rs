@@ -119,6 +119,11 @@ impl<'a> Availability<'a> {
         let text = match self.kind(fault) {
             Some(KindSpec::Address(_)) => format!("{whom} got a new address"),
             Some(KindSpec::Crash(_)) => format!("{whom} crashed"),
+            Some(KindSpec::Restart(_))
+                if self.plan.faults[fault.number as usize].spec().rollout.is_some() =>
+            {
+                format!("the rollout to {whom} began")
+            }
             Some(KindSpec::Restart(_)) => format!("{whom} was restarted"),
             Some(KindSpec::Pause(_)) => format!("{whom} was paused"),
             _ if self.is_silent_drop(fault) => {

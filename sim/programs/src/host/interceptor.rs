@@ -7,7 +7,8 @@ use squall::prelude::NodeId;
 use squall::sorted::{VecMap, VecSet};
 use squall_experiments::{Point, Step, Watch};
 use squall_tracer::ipc::{
-    Connection, ConnectionAction, ConnectionFault, Input, JobId, Packet, SyscallClass, SyscallFault,
+    Connection, ConnectionAction, ConnectionFault, Input, JobId, Packet, SegmentKind, SyscallClass,
+    SyscallFault,
 };
 use std::net::SocketAddrV4;
 
@@ -27,7 +28,7 @@ pub(crate) struct Interceptor {
     /// The client whose request has caused the current step of a node.
     cause: Option<u32>,
     /// For each flow, the client of its latest call, and the offset at which that call began.
-    flows: VecMap<Flow, (Option<u32>, u64)>,
+    flows: VecMap<Flow, (Option<u32>, Option<u64>)>,
     calls: u32,
     watched_flow: Option<Flow>,
     held: Vec<(NodeId, Message)>,
@@ -136,13 +137,16 @@ impl Interceptor {
             return Some(message);
         };
         let flow = (first.source(), first.destination());
+        if matches!(first, Packet::Tcp(segment) if segment.kind() == SegmentKind::Syn) {
+            self.flows.insert(flow, (self.owner(), None));
+        }
         if let Some((Packet::Tcp(segment), text)) = message.first_payload()
-            && self.flows.get(&flow).is_none_or(|it| it.1 < segment.sequence())
+            && self.flows.get(&flow).is_none_or(|it| it.1 < Some(segment.sequence()))
             && !self.pending.is_empty()
             && (connections.iter().any(|it| it.outgoing && it.peer == flow.1)
                 || kind_of(from, roster) == kind_of(to, roster))
         {
-            self.flows.insert(flow, (self.owner(), segment.sequence()));
+            self.flows.insert(flow, (self.owner(), Some(segment.sequence())));
             self.calls += 1;
             if self.add_point(from, Point::Call(self.calls - 1), roster.name(to), text) {
                 self.watched_flow = Some(flow);

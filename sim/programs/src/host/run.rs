@@ -327,7 +327,7 @@ impl Run {
         if let Err(error) = self.assertions.take_records(request, &self.roster, &mut response) {
             self.abort(&error);
         }
-        self.unmet_needs.borrow_mut().observe(request, &response);
+        self.unmet_needs.borrow_mut().observe(self, request, &response);
         self.log_patterns.read_output(node, &response.output);
         self.health().observe(self, node, request, &mut response);
         self.interleaving().observe(node, &mut response, &self.roster);

@@ -33,13 +33,16 @@ fn unix_seconds(digits: i64) -> Option<i64> {
 }
 
 impl UnmetNeeds {
-    pub(super) fn observe(&mut self, request: &Request, response: &Response) {
+    pub(super) fn observe(&mut self, run: &super::Run, request: &Request, response: &Response) {
         let node = NodeId::node(request.node);
         if request.inputs.iter().any(|it| matches!(it, Input::Boot(it) if it.container.is_some())) {
             self.containers.insert(node);
         }
         for event in &response.network {
             let NetworkEvent::UnknownName(name) = event else { continue };
+            if run.addresses.borrow().is_unlisted_name(name, &run.roster) {
+                continue;
+            }
             let key = (node, name.clone());
             if self.unresolved.len() < MAX_NAMES || self.unresolved.contains_key(&key) {
                 *self.unresolved.entry(key).or_default() += 1;

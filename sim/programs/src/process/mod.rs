@@ -41,7 +41,7 @@ use squall_tracer::ipc::{Input, JobId, Response, SyncId};
 use std::cell::OnceCell;
 use std::rc::Rc;
 
-const DEFAULT_STOP_TIMEOUT: Span = Span::secs(10);
+pub(crate) const DEFAULT_STOP_TIMEOUT: Span = Span::secs(10);
 /// The name of a file on the engine's simulated disk. The node appends a byte to this file to test
 /// whether a fault has filled the disk.
 const SPACE_PROBE: &str = "space-probe";

@@ -124,11 +124,23 @@ impl Rollouts {
             }
             Step::Wait(span) => actions.push(RolloutStep::Wait(span)),
             Step::SendRequests => {
-                actions.extend(run.external().hasten().into_iter().map(RolloutStep::Wake))
+                actions.extend(run.external().hasten(run).into_iter().map(RolloutStep::Wake))
             }
             Step::Stop(node) => {
                 self.absences.push((node, now..Time::MAX));
                 actions.push(RolloutStep::Stop(node));
+            }
+            Step::SendRequestsLate(node, _) if run.cluster().status(node) == Status::Down => {}
+            Step::SendRequestsLate(node, after) => {
+                let due = self
+                    .absences
+                    .iter()
+                    .rfind(|it| it.0 == node)
+                    .map_or(now, |it| it.1.start + after);
+                if now < due {
+                    actions.push(RolloutStep::Wait(due.since(now).min(POLL_INTERVAL)));
+                }
+                return due <= now && self.perform(&Step::SendRequests, run, now, actions);
             }
             Step::AwaitDown(node) => return run.cluster().status(node) == Status::Down,
             Step::Start { node, is_new } => {

@@ -2,6 +2,7 @@
 
 use crate::config::{Config, initial_nodes_of, kind_of};
 use crate::host::Run;
+use crate::process::DEFAULT_STOP_TIMEOUT;
 use squall::engine::machine::RolloutPoll;
 use squall::engine::stream::StreamKind;
 use squall::engine::units::SpanRange;
@@ -37,6 +38,8 @@ pub(super) enum Step {
     /// The external client sends its requests now, so that they are in flight at the next stop.
     SendRequests,
     Stop(NodeId),
+    /// Like `SendRequests`, if the node is still running this long after its `Stop`.
+    SendRequestsLate(NodeId, Span),
     AwaitDown(NodeId),
     Start {
         node: NodeId,
@@ -133,6 +136,9 @@ impl Builder<'_> {
         let lead = Span::millis(1 << self.random.below(8));
         self.steps.extend([Step::SendRequests, Step::Wait(lead)]);
         self.steps.extend(nodes.iter().copied().map(Step::Stop));
+        let grace = self.config.programs[kind_of(nodes[0], &self.run.roster)].stop_timeout;
+        let before_kill = grace.unwrap_or(DEFAULT_STOP_TIMEOUT).saturating_sub(lead);
+        self.steps.push_back(Step::SendRequestsLate(nodes[0], before_kill));
         self.steps.extend(nodes.iter().copied().map(Step::AwaitDown));
     }
 

@@ -121,6 +121,10 @@ fn judge_links(
     if plan.checks.deny().contains(&Denial::Code(code)) {
         return require_links(plan, links, outcome, run);
     }
+    // A new version may use other routes than the one in the control.
+    if crate::rollout::has_rollout(&plan.faults) {
+        return Ok(());
+    }
     // Seeds that vary their settings share no control, so they need a stronger suspicion. The
     // warnings of a candidate that the shrinker has shortened are never shown.
     if !links.is_suspicious(plan.varied.is_empty())

@@ -45,6 +45,8 @@ struct Entry {
     reply: Vec<u8>,
     /// Whether the request kills all processes. A snapshot taken then is cheap and rarely fails.
     is_crash: bool,
+    /// Whether the boot ends here, so that all runs of that boot can start from this state.
+    is_boot_end: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -167,7 +169,7 @@ impl Cache {
                 request.inputs.last(),
                 Some(Input::Kill | Input::PowerLoss { .. } | Input::PowerLossAs(_))
             );
-            let new = Entry { parent, children: Vec::new(), request: encoded, reply, is_crash };
+            let new = Entry { parent, request: encoded, reply, is_crash, ..Entry::default() };
             self.cursors[node].entry = known.unwrap_or_else(|| self.add(new));
         }
         Ok(response)
@@ -281,14 +283,26 @@ impl Cache {
         while self.snapshots.len() > SNAPSHOTS_MAX
             || self.snapshots.iter().map(|it| it.bytes).sum::<u64>() + bytes > room
         {
-            control(process, node, SnapshotRequest::Discard(self.snapshots.remove(0).entry));
+            let evicted = self.snapshots.remove(self.choose_eviction(room));
+            control(process, node, SnapshotRequest::Discard(evicted.entry));
         }
         None
+    }
+
+    /// Returns the index of the least recently used snapshot. Those of boots are kept while they
+    /// use at most half of the room: later snapshots hide their use, and they cost the most.
+    fn choose_eviction(&self, room: u64) -> usize {
+        let is_boot = |it: &Snapshot| self.entries[it.entry].is_boot_end;
+        let sizes =
+            Vec::from_iter(self.snapshots.iter().filter(|it| is_boot(it)).map(|it| it.bytes));
+        let keeps_boots = sizes.len() <= SNAPSHOTS_MAX / 2 && sizes.iter().sum::<u64>() <= room / 2;
+        self.snapshots.iter().position(|it| !keeps_boots || !is_boot(it)).unwrap_or(0)
     }
 
     pub(super) fn save_live_nodes(&mut self, process: &mut Process, progress: &dyn Fn()) {
         for node in 0..self.cursors.len() {
             let Cursor { entry, is_live, unsaved, copy_time, .. } = self.cursors[node];
+            self.entries[entry].is_boot_end = true;
             if is_live && unsaved > copy_time * BRANCH_FACTOR {
                 progress();
                 if let Some(obstacle) = self.save(process, node, entry) {
