@@ -70,13 +70,15 @@ pub(crate) fn process_1_stops_as_in_a_pid_namespace() {
     let compose = "
 services: { app: { image: ./image, stop_grace_period: 2s } }
 x-squall: { faults: [{ at: 1s, nodes: app, restart: {} }] }";
-    let script = r#"[ $# = 0 ] || trap 'say parent; exit 0' TERM
+    let script = r#"[ "$1" != trap ] || trap 'say parent; exit 0' TERM
+        [ "$1" != raise ] || trap 'trap - TERM; kill $$; say survives; exit 0' TERM
         (trap 'say child' TERM; sleep 999 & wait) & wait"#;
     let project = project("stop", compose, script);
     for (setting, lines, is_killed) in [
         ("init_process=false", "", true),
         ("init_process=true", "", false),
         ("command=['trap']", "parent", false),
+        ("command=['raise']", "survives", false),
     ] {
         let arguments = format!("{RUN} --set config.programs.app.{setting}");
         assert_eq!(said(&project, &arguments).concat(), lines, "{setting}");
@@ -159,7 +161,7 @@ x-squall:
 pub(crate) fn sidecar_and_health_check_reach_the_loopback_interface() {
     let compose = "
 services:
-  app: { image: ./image, command: 80 81, volumes: [./server:/server:ro] }
+  app: { image: ./image, init: true, command: 80 81, volumes: [./server:/server:ro] }
   sidecar: { extends: app, command: 81 80, network_mode: 'service:app' }
 x-squall: { faults: [{ at: 5s, nodes: app, address: {} }] }";
     let script = "{ sleep 1; say $(/server ask $2); } & exec /server serve $1";

@@ -47,13 +47,25 @@ pub(crate) fn pairs_find_a_lost_update_whose_fix_verifies() {
     );
 }
 
+pub(crate) fn pairs_of_rejected_requests_are_vacuous() {
+    let operations = "operations.no = { http = 'POST /forbidden', fails = [403] }
+        operations.count.http = 'GET /total'";
+    let output = Project::with_operations("rejected", operations).expect(
+        PAIRS,
+        1,
+        &["no request succeeded: no+no"],
+    );
+    assert!(!output.contains("serves"), "{output}");
+}
+
 pub(crate) fn state_in_memory_is_lost_and_differs_between_replicas() {
     let project = project("local", STOCK);
-    project.expect(
-        &format!("{PAIRS} --stop-after 1 --set config.compare.ignore=['*+*'] BUG=local"),
-        1,
-        &["write-lost", "shop1 was killed after the reply"],
-    );
+    let faults = format!("{PAIRS} --stop-after 1 --set config.compare.ignore=['*+*'] BUG=local");
+    project.expect(&faults, 0, &["partial-effect", "shop1 was killed after the reply"]);
+    // The same loss is a violation on the resource that the request has addressed.
+    let direct = STOCK.replace("POST /orders", "POST /article");
+    fs::write(project.0.join("it.toml"), direct).expect("cannot write the scenario");
+    project.expect(&faults, 1, &["write-lost"]);
     let run = "run it.toml --seed 1 --set cluster.nodes.shop=2 --set cluster.clients=1 \
                --set config.start=ready --set workload.operations=5 \
                --set config.compare.replicas=['article']";

@@ -196,7 +196,8 @@ fn path_sources(
     let is_listed = |source: &String| {
         producers.iter().any(|it| it.is_list && source.split('/').next() == Some(&it.endpoint.name))
     };
-    sources.retain(|source| endpoint.method != "DELETE" || !is_listed(source));
+    let is_last = index + 1 == split_path(&endpoint.path).0.len();
+    sources.retain(|source| endpoint.method != "DELETE" || !is_last || !is_listed(source));
     sources
 }
 

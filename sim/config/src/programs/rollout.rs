@@ -5,6 +5,7 @@ use crate::toml::{format_key, format_value};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use squall_engine::scenario::fault::Fault;
 use squall_engine::scenario::{Document, Roster, ScenarioError};
 use squall_engine::units::Span;
 
@@ -47,6 +48,11 @@ impl UpdateConfig {
     }
 }
 
+/// Returns true for a rollout. The fault need not have been validated.
+pub fn is_rollout(fault: &Fault) -> bool {
+    fault.restart.is_some() && fault.spec().rollout.is_some()
+}
+
 /// Returns the `--set` for which a `--rollout` stands.
 pub fn to_override(entry: &str) -> String {
     format!("{OVERRIDE_PREFIX}{}", json!(entry))
@@ -70,8 +76,7 @@ pub fn expand(document: &Document) -> Result<Option<Document>, ScenarioError> {
         return Ok(None);
     };
     let mut sets = to_fault(&config).map_err(|it| document.error_at(&["config", "rollout"], it))?;
-    let rollouts =
-        Vec::from_iter(scenario.faults.iter().filter(|it| it.added_keys().rollout.is_some()));
+    let rollouts = Vec::from_iter(scenario.faults.iter().filter(|it| is_rollout(it)));
     let roster = Roster::new(&scenario.cluster, &[]);
     for (kind, program) in &config.programs {
         let replicas = roster.members_of(kind).map_or(0, Iterator::count);

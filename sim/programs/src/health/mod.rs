@@ -119,6 +119,11 @@ impl Health {
         health
     }
 
+    fn warn_of_forced_stops(&self) -> impl Iterator<Item = ProtocolWarning> {
+        let sentences = self.forced_stops.iter().take(MAX_WARNINGS).cloned();
+        sentences.map(|it| Moment::START.warning(Waiver::StopTimeout.name(), it, 1))
+    }
+
     /// Observes a tracer request for `node`, and takes the redirected output from its response.
     pub(crate) fn observe(
         &mut self,
@@ -214,8 +219,7 @@ pub(crate) fn update_outcome(
         }
     }
     let health = run.health();
-    let forced = health.forced_stops.iter().take(MAX_WARNINGS).cloned();
-    warnings.extend(forced.map(|it| Moment::START.warning(Waiver::StopTimeout.name(), it, 1)));
+    warnings.extend(health.warn_of_forced_stops());
     warnings.extend(diagnose_loopback(&health, roster, outcome));
     let violation = outcome.violation();
     if violation.is_none_or(|it| it.property != log_patterns::PROPERTY || it.reason != "panic") {

@@ -146,18 +146,12 @@ impl Run {
         let roster = Roster::new(&plan.cluster, &[]);
         check_commands_installed(config, &roster)?;
         let transcript = create_transcript(config, &roster, stdout)?;
-        let mut settings = tracer_settings(plan, config, &roster, &options, handles);
+        let mut settings = tracer_settings(plan, config, &roster, &options, handles, cores);
         let TracerOptions { has_change_steps, original_duration, .. } = options;
         let duration = plan.scenario.duration.max(original_duration.unwrap_or_default());
-        let is_inspected = cores.as_ref().is_some_and(|cores| cores.includes_failed_exits);
-        settings.disk.can_lose_power |= has_change_steps || is_inspected;
-        settings.cores = cores;
         let containers = Containers::new(config, &roster)?;
         settings.has_shared_mounts = containers.has_shared_mounts();
         let (tracer, handle) = start_tracer(&settings, handles)?;
-        let to_terminate = handle.clone();
-        let cleanup =
-            writes_files(&settings).then(|| cleanup::defer(move || to_terminate.terminate()));
         let last_lines = Mutex::new(vec![String::new(); roster.node_count() as usize]);
         Ok(Run {
             addresses: RefCell::new(Addresses::new(config, &roster)),
@@ -205,9 +199,9 @@ impl Run {
             step_limit: OnceCell::new(),
             handles: handles.clone(),
             hang_info: Arc::new(HangInfo { node: AtomicUsize::new(0), last_lines }),
+            _cleanup: defer_termination(&settings, handle.clone()),
             handle,
             tracer: RefCell::new(tracer),
-            _cleanup: cleanup,
             roster,
         })
     }
@@ -503,8 +497,10 @@ impl Run {
     }
 }
 
-fn writes_files(settings: &Settings) -> bool {
-    settings.keep.is_some() || settings.syscall_log.is_some() || settings.cores.is_some()
+fn defer_termination(settings: &Settings, tracer: TracerHandle) -> Option<cleanup::Guard> {
+    let writes_files =
+        settings.keep.is_some() || settings.syscall_log.is_some() || settings.cores.is_some();
+    writes_files.then(|| cleanup::defer(move || tracer.terminate()))
 }
 
 fn start_tracer(

@@ -9,7 +9,7 @@ use squall::engine::plan::Plan;
 use squall::engine::scenario::fault::{Crash, Fault, KindSpec};
 use squall::engine::scenario::{Roster, Scenario};
 use squall::prelude::*;
-use squall_tracer::ipc::{DiskSettings, FilesystemModel, Settings};
+use squall_tracer::ipc::{CoreSettings, DiskSettings, FilesystemModel, Settings};
 use std::path::PathBuf;
 
 /// The tracer-related settings of a plan that are not part of the protocol's configuration.
@@ -34,6 +34,7 @@ pub(super) fn tracer_settings(
     roster: &Roster,
     options: &TracerOptions,
     handles: &RunHandles,
+    cores: Option<CoreSettings>,
 ) -> Settings {
     let stream = &plan.network.stream;
     let mut settings = Settings::default();
@@ -56,6 +57,9 @@ pub(super) fn tracer_settings(
     settings.host_files.records_use = packing::is_recording();
     settings.measures_coverage = handles.coverage.is_some();
     settings.disk = disk_settings(&plan.faults, config);
+    let is_inspected = cores.as_ref().is_some_and(|cores| cores.includes_failed_exits);
+    settings.disk.can_lose_power |= options.has_change_steps || is_inspected;
+    settings.cores = cores;
     settings.tcp.retransmit = stream.retransmit.as_nanos();
     settings.tcp.max_in_flight = stream.buffer;
     // Only plans stored by earlier releases lack `tcp_timeout`.

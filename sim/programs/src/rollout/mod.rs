@@ -20,7 +20,7 @@ use steps::{Phase, Step};
 const POLL_INTERVAL: Span = Span::millis(20);
 
 pub(crate) fn has_rollout(faults: &[Fault]) -> bool {
-    faults.iter().any(|fault| fault.added_keys().rollout.is_some())
+    faults.iter().any(squall_config::programs::rollout::is_rollout)
 }
 
 /// The progress and the history of a run's rollouts.

@@ -307,6 +307,7 @@ impl<P: ServerProtocol> ProgramProtocol for P {
         let about = "servers do not refuse everything, and serve reads and writes after the faults";
         milestones::with_milestones(properties).always_at_end("serves", about, move |_, history| {
             match shared.errors.first_refusal() {
+                _ if shared.declared.as_ref().is_some_and(|it| it.is_experiment()) => Ok(()),
                 Some(refusal) if history.completed_count() == 0 => {
                     let message = format!("no operation succeeded: {refusal}");
                     Err(PropertyFailure::new("refused", message))

@@ -71,11 +71,8 @@ pub fn render_html(
     push_section(&mut page, "Space-time", &render_space_time(recording, &events, view.cursor));
     if let Some(findings) = findings {
         if !findings.curve.is_empty() {
-            push_section(
-                &mut page,
-                "When it became inevitable",
-                &findings::render_failure_curve(findings),
-            );
+            let curve = findings::render_failure_curve(findings);
+            push_section(&mut page, "When it became inevitable", &curve);
         }
         push_section(&mut page, "What it needs", &findings::render_removal_trials(findings));
     }

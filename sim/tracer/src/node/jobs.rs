@@ -4,9 +4,11 @@
 use super::Node;
 use super::descriptors::{File, READABLE};
 use super::process::{Tid, read_status};
+use super::signals::blocked_signals;
 use super::watch::{Watch, WatchToken};
 use crate::error::{During, Error};
 use crate::ipc::{Command, ExitStatus, JobId, Output, Stream};
+use crate::ptrace::{Address, SignalSet};
 use crate::snapshot::{Copied, Files};
 use crate::storage::{FileKey, OpenFile};
 use crate::syscall::log::signal_name;
@@ -167,9 +169,11 @@ impl Node {
         for (pid, process) in self.processes.iter().filter(|(_, process)| process.job == id) {
             let status = read_status(process.host_pid)?;
             // A blocked signal stays pending even for process 1, which may be in `sigwait`.
-            let is_wanted = (status.sigcgt | status.sigblk) >> (job.stop_signal - 1) & 1 == 1;
+            let mask = self.scheduler.wait_of(*pid).map_or(Address::NULL, |wait| wait.mask);
+            let blocked = || blocked_signals(&self.threads[pid].tracee, mask).unwrap_or_default();
+            let is_wanted = || SignalSet(status.sigcgt | blocked().0).contains(job.stop_signal);
             let is_target = if job.stops_as_container {
-                *pid == job.first && (is_wanted || !job.is_init)
+                *pid == job.first && (!job.is_init || is_wanted())
             } else {
                 status.ppid == sandbox.init_pid()
             };
@@ -178,6 +182,16 @@ impl Node {
             }
         }
         self.check_all_signals()
+    }
+
+    /// Returns true if `signal` is the stop signal that `pid` has got as a container's process 1.
+    pub(super) fn is_stop_of_init(&self, pid: Tid, signal: i32) -> bool {
+        self.jobs.get(&self.processes[&pid].job).is_some_and(|job| {
+            job.stops_as_container
+                && job.is_init
+                && job.terminated.is_some()
+                && (job.first, job.stop_signal) == (pid, signal)
+        })
     }
 
     /// Kills all processes of a job. SIGKILL acts even on a stopped tracee, so each process is

@@ -214,6 +214,13 @@ impl Node {
             return Ok(Flow::Continue);
         }
         let tracee = &self.threads[&tid].tracee;
+        // Process 1 also survives a signal that its handler raises again, as that of Node.js does.
+        if self.is_stop_of_init(self.threads[&tid].pid, signal)
+            && Dispositions::read(tracee)?.is_fatal(signal)
+        {
+            turn.has_seen_signals = true;
+            return Ok(Flow::Continue);
+        }
         let info = self.correct_signal_info(self.threads[&tid].pid, tracee.signal_info()?);
         tracee.set_signal_info(&info)?;
         if self.storage.awaits_any_close() && Dispositions::read(tracee)?.is_fatal(signal) {

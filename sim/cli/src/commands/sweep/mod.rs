@@ -81,21 +81,14 @@ pub(crate) fn sweep(
     let mut variants = build_variants(chosen, options.grid)?;
     let pairs = pairs::Pairs::new(options, &settings, &mut variants)?;
     let shard = shard::resolve_shard(options.shard.as_deref(), console.environment)?;
-    let known = read_known_failures(options)?;
-    let dir = OutputDir::open(Path::new(&options.out))?;
+    let (known, dir) = (read_known_failures(options)?, OutputDir::open(Path::new(&options.out))?);
     let leftovers = dir.recover()?;
-    let search_options = exhaustive::parse_options(options, &settings, &variants)?;
     let seeds = if pairs.is_some() { 0..=u64::MAX } else { settings.seeds.clone() };
+    let given = (pairs, exhaustive::parse_options(options, &settings, &variants)?);
     let space = RunSpace { lanes: variants.len(), seeds, shard };
     let (jobs, findings) = (settings.jobs, Findings::with_baseline(known.clone()));
     let host = SweepHost::new(&dir, &settings, console);
-    // `search` lives to the end, so that the reruns of experiments find their references cached.
-    let mut search = match pairs {
-        Some(pairs) => Search::Pairs(pairs.into(), options.json),
-        None => {
-            Search::new(search_options, options, &settings, (&variants, shard), &host, console)?
-        }
-    };
+    let mut search = Search::new(given, options, &settings, (&variants, shard), &host, console)?;
     // Restart the deadline, so that estimating an exhaustive search does not use up `--for`.
     let host = SweepHost::new(&dir, &settings, console);
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
@@ -171,7 +164,7 @@ fn build_strategy<'a>(
 /// How a sweep chooses its runs.
 enum Search<'a> {
     Planned(Box<dyn Strategy + 'a>),
-    /// The flag is that of `--json`.
+    /// The flag is that of `--json`. The reruns of failures use the references that this keeps.
     Pairs(Box<pairs::Pairs>, bool),
     Exhaustive {
         options: ExhaustiveOptions,
@@ -181,13 +174,16 @@ enum Search<'a> {
 
 impl<'a> Search<'a> {
     fn new(
-        exhaustive: Option<ExhaustiveOptions>,
+        (pairs, exhaustive): (Option<pairs::Pairs>, Option<ExhaustiveOptions>),
         options: &SweepArgs,
         settings: &SweepSettings,
         runs: (&[Variant<'a>], Shard),
         host: &SweepHost<'_>,
         console: &mut Console<'_>,
     ) -> Result<Self, CliError> {
+        if let Some(pairs) = pairs {
+            return Ok(Search::Pairs(pairs.into(), options.json));
+        }
         match (exhaustive, options.strategy) {
             (Some(search), _) => Search::exhaustive(search, settings, runs, host),
             (None, SweepStrategy::Random(kind)) => {

@@ -34,10 +34,15 @@ impl DeclaredWorkload {
         self.readers.iter().any(|it| it == name)
     }
 
+    /// Returns true if a script has made all calls. An experiment is judged only by its references.
+    pub(crate) fn is_experiment(&self) -> bool {
+        self.is_scripted.get()
+            && self.journal.borrow().records.iter().all(|it| it.call.replica.is_some())
+    }
+
     pub(crate) fn check(&self, history: &WorkloadHistory) -> HistoryVerdict {
         let journal = self.journal.borrow();
-        // An experiment has no workload, and is judged by its references.
-        if self.is_scripted.get() && journal.records.iter().all(|it| it.call.replica.is_some()) {
+        if self.is_experiment() {
             return HistoryVerdict::Holds;
         }
         if let Some(broken) = journal.records.iter().find_map(|it| self.check_call(it, history)) {
