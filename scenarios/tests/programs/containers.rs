@@ -93,6 +93,27 @@ x-squall: { faults: [{ at: 1s, nodes: app, restart: {} }] }";
     assert!(manifest.contains("Kubernetes manifests are not supported"), "{manifest}");
 }
 
+pub(crate) fn rollout_keeps_only_volumes_and_needs_the_new_version_to_listen() {
+    let compose = "
+volumes: { data: }
+services:
+  app:
+    image: ./image
+    init: true
+    volumes: [./server:/server:ro, data:/data]
+    deploy: { update_config: { order: start-first } }
+x-squall:
+  faults: [{ name: it, at: 1s, nodes: app, restart: {}, rollout: {} }]
+  checks: { allow: [no-packets] }";
+    let script = "echo v >>/data/file; echo c >>/file; say $(cat /data/file /file)
+        [ $# = 1 ] || exec /server publish 80";
+    let project = with_server(project("rollout", compose, script));
+    assert_eq!(said(&project, RUN), ["v c", "v v c", "v v v c"]);
+    let silent = "--set faults.it.restart.config.programs.app.command=['silent']";
+    let output = project.expect(1, &format!("run {RUN} {silent}"));
+    assert!(output.contains("app-surge1 was not ready"), "{output}");
+}
+
 pub(crate) fn writes_before_time_0_are_durable_except_in_older_plans() {
     let compose = "
 services: { app: { image: ./image, volumes: [/run], healthcheck: { test: cat /run/early } } }

@@ -60,6 +60,7 @@ fn container_trials() -> impl IntoIterator<Item = Trial> {
     trials![
         containers::files_outlast_all_faults_but_those_that_recreate,
         containers::process_1_stops_as_in_a_pid_namespace,
+        containers::rollout_keeps_only_volumes_and_needs_the_new_version_to_listen,
         containers::writes_before_time_0_are_durable_except_in_older_plans,
         containers::bind_mounts_keep_their_attributes_and_can_contain_volumes,
         containers::nodes_share_the_files_locks_and_sockets_of_a_volume,

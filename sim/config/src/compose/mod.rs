@@ -108,7 +108,7 @@ pub fn translate_for(
     let remarks = &mut project.remarks;
     resolve_dependencies(&mut services, remarks)?;
     network::connect(&mut services, remarks);
-    volumes::mark_shared(&mut services);
+    volumes::mark_shared(&mut services, rollout::is_planned(overrides.as_ref(), sets));
     let names = Names::assign(&services, &project.name);
     let mut scenario = default_scenario(file, runtime, &services, overrides.as_ref())?;
     rollout::adapt_defaults(&mut scenario, &services, overrides.as_ref(), sets);

@@ -10,6 +10,22 @@ const FIXED_SECONDS: u64 = 16;
 const BATCH_SECONDS: u64 = 5;
 const DEFAULT_GRACE_SECONDS: u64 = 10;
 
+fn items_of(node: Option<&Node>) -> &[Node] {
+    if let Some(Value::List(items)) = node.map(|it| &it.value) { items } else { &[] }
+}
+
+/// Returns the entries of `config.rollout`, from `x-squall` and from the command line.
+fn list_all(overrides: Option<&Node>, sets: &[String]) -> Vec<String> {
+    let items = items_of(overrides.and_then(|it| it.get("config")?.get("rollout")));
+    let texts = items.iter().filter_map(|it| it.text().ok()).map(String::from);
+    texts.chain(list_entries(sets)).collect()
+}
+
+pub(super) fn is_planned(overrides: Option<&Node>, sets: &[String]) -> bool {
+    let faults = items_of(overrides.and_then(|it| it.get("faults")));
+    !list_all(overrides, sets).is_empty() || faults.iter().any(|it| it.get("rollout").is_some())
+}
+
 /// Removes the default faults, and makes the run long enough for a rollout and its rollback.
 pub(super) fn adapt_defaults(
     scenario: &mut Node,
@@ -17,12 +33,7 @@ pub(super) fn adapt_defaults(
     overrides: Option<&Node>,
     sets: &[String],
 ) {
-    let mut entries = list_entries(sets);
-    if let Some(Value::List(items)) =
-        overrides.and_then(|it| Some(&it.get("config")?.get("rollout")?.value))
-    {
-        entries.extend(items.iter().filter_map(|it| it.text().ok()).map(String::from));
-    }
+    let entries = list_all(overrides, sets);
     if entries.is_empty() {
         return;
     }

@@ -6,6 +6,7 @@ use super::merge::PathBase;
 use super::service::Service;
 use super::source::Location;
 use super::yaml::{Fields, Node, Value};
+use crate::programs::rollout::UpdateOrder;
 use std::collections::BTreeMap;
 
 const HONOURED_TMPFS_OPTIONS: [&str; 6] = ["rw", "ro", "exec", "nosuid", "nodev", "mode=1777"];
@@ -246,11 +247,12 @@ fn read_config(
 }
 
 /// Sets [`Mount::is_shared`].
-pub(super) fn mark_shared(services: &mut [Service]) {
+pub(super) fn mark_shared(services: &mut [Service], has_rollout: bool) {
     let mut counts = BTreeMap::<String, usize>::new();
     for service in services.iter() {
+        let surges = has_rollout && service.update.order == UpdateOrder::StartFirst;
         for source in service.mounts.iter().filter_map(Mount::scenario_source) {
-            *counts.entry(source).or_default() += service.replicas as usize;
+            *counts.entry(source).or_default() += service.replicas as usize + usize::from(surges);
         }
     }
     for mount in services.iter_mut().flat_map(|service| &mut service.mounts) {

@@ -66,7 +66,7 @@ pub(crate) fn list_entries(sets: &[String]) -> Vec<String> {
 
 /// Splits an entry of `config.rollout` into the service and the rest.
 pub(crate) fn split_entry(entry: &str) -> (&str, &str) {
-    entry.split_at(entry.find(['.', '=']).unwrap_or(entry.len()))
+    entry.split_at(entry.find(['.', '=', ':']).unwrap_or(entry.len()))
 }
 
 /// Turns `config.rollout` into a fault, and adds the nodes that rollouts start first. Returns

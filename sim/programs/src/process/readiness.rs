@@ -117,6 +117,12 @@ impl Readiness {
     ) -> bool {
         self.ports.extend(&response.listening);
         if let Some(at) = self.settles_at {
+            // The new version of a server must open a port too, however long that takes.
+            let at = if run.rollouts.borrow().replaces_server(run, self.node) {
+                *self.settles_at.insert(u64::MAX)
+            } else {
+                at
+            };
             self.has_settled = at <= now.monotonic;
             // A port on loopback does not count: database entrypoints run a temporary server there.
             let is_reachable = run.health().network.is_reachable(self.node);

@@ -5,7 +5,7 @@ mod traffic;
 
 pub(crate) use traffic::Traffic;
 
-use crate::config::{Config, kind_of};
+use crate::config::{Config, initial_nodes_of, kind_of};
 use crate::host::{Run, Status};
 use squall::engine::machine::{RolloutPoll, RolloutStep};
 use squall::engine::plan::Plan;
@@ -57,6 +57,13 @@ impl Rollouts {
 
     pub(crate) fn is_standby(&self, node: NodeId) -> bool {
         self.standby.contains(&node)
+    }
+
+    /// Returns true if a rollout has started `node`, and its service has ever listened on a port.
+    pub(crate) fn replaces_server(&self, run: &Run, node: NodeId) -> bool {
+        self.versions.iter().any(|it| it.0 == node)
+            && initial_nodes_of(self.service_of(node, &run.roster), &run.roster)
+                .any(|it| run.health().network.is_reachable(it))
     }
 
     /// Removes a container, or a replica that is being replaced, from the name server.

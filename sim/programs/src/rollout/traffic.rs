@@ -13,6 +13,8 @@ use squall::engine::subject::PlanError;
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 
+const NEW_REQUESTS: &str = "answered by the new version, in any phase";
+
 #[derive(Default)]
 pub(crate) struct Traffic {
     /// How many requests of each phase got a response other than a server error.
@@ -20,6 +22,8 @@ pub(crate) struct Traffic {
     failures: Vec<Failure>,
     /// The route and the error of each failed request, at any time.
     errors: VecSet<(String, String)>,
+    /// How many requests, from clients or from other services, have reached the new version.
+    new_requests: Option<u64>,
     has_begun: bool,
     is_unfinished: bool,
 }
@@ -78,6 +82,7 @@ impl Traffic {
                 row.samples.iter().for_each(|it| add(server, route.name(), it, None));
             }
         }
+        traffic.new_requests = rollouts.count_new_requests(run, table, routes);
         traffic.failures.sort_by_key(|it| it.sent);
         traffic
     }
@@ -99,6 +104,7 @@ impl Traffic {
             let kind = if usual.contains(key) { "fails without a rollout too" } else { kind };
             *counts.entry((phase.name(), kind)).or_default() += 1;
         }
+        counts.extend(self.new_requests.map(|it| ((Phase::Rollout.name(), NEW_REQUESTS), it)));
         let mut observations = outcome.stats.observations();
         observations.rollout_requests =
             counts.iter().map(|(it, count)| (it.0.to_string(), it.1.to_string(), *count)).collect();
@@ -124,6 +130,11 @@ impl Traffic {
             let reason =
                 "the calm began before the rollout had finished; raise `scenario.duration`";
             outcome.ending = Ending::Undecided(reason.to_string());
+        } else if self.new_requests == Some(0) {
+            let sentence = "the new version has answered no request".to_string();
+            outcome
+                .oversights
+                .push(crate::assertions::warning(Waiver::UnreachedServices.name(), sentence));
         } else if self.served.is_empty() && plan.checks.rollout_failures().is_some() {
             let sentence =
                 "`checks.rollout_failures` saw no request succeed; add `--request` or `--api`";
@@ -137,6 +148,19 @@ impl Traffic {
 }
 
 impl Rollouts {
+    /// Returns `None` if no server has been replaced.
+    fn count_new_requests(&self, run: &Run, table: &Table, routes: &[Route]) -> Option<u64> {
+        let rows =
+            table.rows.iter().filter_map(|(key, row)| Some((key.0.server.ok()?, &row.samples)));
+        let counts =
+            rows.chain(routes.iter().map(|it| (it.node, &it.samples))).map(|(node, samples)| {
+                let answered =
+                    samples.iter().filter(|it| it.ended.is_some() && it.failure().is_none());
+                answered.filter(|it| self.version(node, it.sent) == "new").count() as u64
+            });
+        run.roster.nodes().any(|it| self.replaces_server(run, it)).then(|| counts.sum())
+    }
+
     /// Names the kind of a failure. If a proxy has responded, and a request to a replaced service
     /// has failed meanwhile, that one decides.
     fn classify(&self, run: &Run, table: &Table, server: NodeId, sample: &Sample) -> String {
