@@ -62,6 +62,8 @@ pub(crate) fn to_base_plan(plan: &Plan) -> Plan {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Survey,
+    /// A request with itself. These pairs are few, and always address the same resource.
+    Twins,
     SameResource,
     SameRead,
     FirstFaults,
@@ -339,6 +341,7 @@ impl Search {
                     &[one.1.list_holds(), if is_twin { Vec::new() } else { other.1.list_holds() }];
                 for (index, race) in list_races(points).into_iter().enumerate() {
                     let stage = match (early, index) {
+                        (_, 0) if is_twin => Stage::Twins,
                         (Stage::Unrelated, 1..) => Stage::UnrelatedHolds,
                         (_, EARLY_TRIES..) => Stage::MoreHolds,
                         _ => early,

@@ -87,7 +87,7 @@ impl Pairs {
             tried.push(format_count(count.done, noun));
             remaining.extend((left > 0).then(|| format_count(left, noun)));
         }
-        tried.push(format!("{} of them vacuous", format_number(summary.vacuous_runs)));
+        tried.push(format!("{} vacuous in all", format_number(summary.vacuous_runs)));
         let mut lines = [
             vec![String::new()],
             format_row("tried", &tried, paint),
