@@ -134,4 +134,7 @@ func TestSlowTestStarvesNoOtherBeforeGosDeadline(t *testing.T) {
 	command := inModule(t)(tests, "go", "test", "-timeout=2s")
 	command.Args[len(command.Args)-1] += " --jobs=1 --handler-timeout=1h"
 	expect(t, command, 1, "TestFails failed in 2 of 2", "in time for TestSlow", "Go's deadline")
+	command = inModule(t)(tests+"\nfunc TestFast(t *testing.T) {}", "go", "test", "-run=Slow|Fast")
+	command.Args[len(command.Args)-1] += " --for=5s"
+	expect(t, command, 1, "TestSlow 0, TestFast 2", "exit status 4")
 }

@@ -20,7 +20,7 @@ use crate::output::formatting::{
 use crate::output::ingredients::{describe_removal_outcome, ingredient_kind_name};
 use crate::output::shrink_summary::format_shrink_summary;
 use crate::output::space_time::render_diagram;
-use crate::output::verdict::{EXCERPT_LEGEND, exec_test, format_heading};
+use crate::output::verdict::{EXCERPT_LEGEND, exec_test, format_heading, format_property};
 use squall_engine::subject::ThreadDelay;
 use squall_engine::units::Span;
 use squall_explore::causal_history::Step;
@@ -80,7 +80,8 @@ pub(crate) fn explain(
         console.flush()?;
     }
     let input = (subject, &plan, planner.as_ref());
-    let (explanation, run_ns) = explain_with_progress(input, Scope::Whole, &name, console, limits)?;
+    let (mut explanation, run_ns) =
+        explain_with_progress(input, Scope::Whole, &name, console, limits)?;
     let timed_out = limits.stop_condition(console)();
     if options.json {
         let mut object =
@@ -94,6 +95,7 @@ pub(crate) fn explain(
         console.print_line(&object.to_string())?;
     } else {
         let chart = chart_violated_bound(subject, &plan, &explanation, console, limits)?;
+        explanation.signature = format_property(&explanation.signature, &plan);
         let opaque_messages = subject.capabilities().opaque_messages;
         let (delays, paint) = (delays.as_ref(), console.paint);
         for line in

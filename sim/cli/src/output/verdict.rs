@@ -281,8 +281,7 @@ fn format_violation(
         _ => paint.failure("VIOLATED"),
     };
     let Violation { property, event, at, .. } = violation;
-    let is_test = property == "drivers" && exec_test(&input.run.plan).is_some();
-    let subject = if is_test { "the test" } else { property };
+    let subject = format_property(property, &input.run.plan);
     let mut lines = vec![format!("{head}: {subject} at {event}, {at} ms simulated")];
     let mut message = violation.sentence.trim().to_string();
     if let Some(location) = input.run.panicked_at.as_ref().filter(|_| property == "panic") {
@@ -442,7 +441,7 @@ fn property_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
     // across many seeds.
     let required_marks = &input.run.plan.checks.sometimes;
     for status in &input.run.report.outcome.standings {
-        let name = status.name.clone();
+        let name = format_property(&status.name, &input.run.plan);
         if status.form == PropertyKind::Sometimes && !required_marks.contains(&name) {
             continue;
         }
@@ -539,6 +538,14 @@ pub(crate) fn format_heading(
         format_participants(&plan.cluster),
         format_fault_and_recovery_phases(plan)
     )
+}
+
+/// Formats a property or a signature. In a plan of `squall exec`, `drivers` is called `test`.
+pub(crate) fn format_property(name: &str, plan: &Plan) -> String {
+    match name.strip_prefix("drivers") {
+        Some(reason) if exec_test(plan).is_some() => format!("test{reason}"),
+        _ => name.to_string(),
+    }
 }
 
 /// Returns the name of the test, if the plan comes from `squall exec`.

@@ -18,7 +18,11 @@ pub(super) fn spare_declared(scenario: &mut Scenario, config: &Config) -> bool {
         return false;
     }
     for (kind, program) in &config.programs {
-        let runs_test = config.drivers.iter().any(|it| (it.test || it.exec) && it.on == *kind);
+        // The command of `squall exec` names the only node of its kind.
+        let runs_test = config
+            .drivers
+            .iter()
+            .any(|it| it.test && it.on == *kind || it.exec && it.on == format!("{kind}1"));
         if program.test || runs_test && !program.may_have_command() {
             scenario.budget.spare(kind);
         }

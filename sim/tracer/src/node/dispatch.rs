@@ -328,7 +328,6 @@ impl Node {
         (thread.call, thread.polling, thread.is_overworked) =
             (Some(call), Polling::default(), false);
         (thread.passes, thread.site_polls, thread.stalled_since) = (Passes::default(), 0, None);
-        thread.spins = 0;
         if call.number != nr::futex {
             thread.short_waits = ShortWaits::default();
         }

@@ -67,9 +67,7 @@ pub(crate) struct Thread {
     pub(super) passes: Passes,
     /// How many times the thread has passed a site in a polling loop since it last blocked.
     pub(super) site_polls: u64,
-    /// The iterations of possible spin loops during other threads' delays, since it last blocked.
-    pub(super) spins: u64,
-    /// Set from a preemption or stall until the thread runs again.
+    /// Set from a preemption, a stall or a sleep in a spin loop, until the thread runs again.
     pub(super) is_delayed: bool,
     /// During a reported delay: its index, and the thread of each of its `Response::overtakers`.
     pub(super) overtakers: Option<(usize, Vec<Tid>)>,
@@ -118,7 +116,6 @@ impl Thread {
             is_overworked: false,
             passes: Passes::default(),
             site_polls: 0,
-            spins: 0,
             is_delayed: false,
             overtakers: None,
             stalled_since: None,

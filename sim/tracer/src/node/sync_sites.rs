@@ -5,7 +5,7 @@
 //! until the next round. That does not depend on which stalls a delay script keeps.
 //!
 //! A thread that spins until a stalled one continues would stop the clock. The sites of possible
-//! spin loops therefore have their breakpoints during every stall, and can end it.
+//! spin loops therefore have their breakpoints during every stall; see [`SpinRole`].
 
 use super::Node;
 use super::delay_script::Site;
@@ -13,12 +13,11 @@ use super::dispatch::Flow;
 use super::preemption::Delay;
 use super::process::Tid;
 use super::run::Turn;
-use super::scheduler::{Interruption, Wait};
 use crate::arch::{BREAKPOINT, CodeUnit};
 use crate::ipc::Boot;
-use crate::ptrace::Failure;
+use crate::ptrace::{Failure, Ptr};
 use crate::random::Random;
-use crate::stack::{Mapping, ProcessCode, SyncSite};
+use crate::stack::{Mapping, ProcessCode, SpinRole, SyncSite};
 use std::ops::Range;
 
 const STREAM: u64 = u64::from_be_bytes(*b"syncsite");
@@ -36,10 +35,13 @@ const EXCLUSIVE_WINDOW: u64 = 32;
 const PASSES_PER_EXCLUSIVE_STALL: u64 = 6;
 /// The length of a round, as a multiple of the longest stall.
 const ROUND_STALLS: u64 = 100;
-/// A thread ends the stalls of the others after this many [`SyncSite::iterations`].
-const SPINS_MAX: u64 = 256;
-/// That thread then sleeps for the longest stall divided by this, and no new stall begins.
-const RELEASE_DIVISOR: u64 = 10;
+/// A loop that makes progress in this many passes loses its breakpoint until the next turn.
+const PROGRESS_PASSES_MAX: u32 = 16;
+/// The words on each side of the stack pointer that can show progress. Unoptimised code keeps its
+/// loop counters there.
+const FRAME_WORDS: usize = 16;
+/// The registers that can show progress. The flags after them also depend on the tracer's stops.
+const GENERAL_REGISTERS: usize = if cfg!(target_arch = "x86_64") { 15 } else { 31 };
 
 #[derive(Clone, Copy, Debug)]
 struct ArmedSite {
@@ -53,6 +55,10 @@ struct ArmedSite {
     left: u64,
     /// The total number of passes that could have stalled, over all rounds.
     passes: u64,
+    /// A hash of the registers and the stack frame in the latest pass during a delay.
+    loop_state: u64,
+    /// How often `loop_state` has changed since the site last lost its breakpoint.
+    progress: u32,
 }
 
 /// The armed sites of one process.
@@ -125,20 +131,33 @@ impl Node {
             let sites = code.sync_sites(mapping, !searches_all_files(boot));
             *is_exempt |= releases
                 && mapping.path.ends_with("/libjvm.so")
-                && sites.iter().all(|site| site.can_stall);
+                && sites.iter().all(|site| site.spin_role != Some(SpinRole::JvmCounter));
             for mut site in sites {
                 let mut random = Random::keyed(&[boot.seed, STREAM, site.offset]);
-                let window =
-                    if site.can_stall { policy.draw_window(mapping, &mut random) } else { 0 };
-                site.is_poll |= site.can_stall && boot.preemption.yields_at_all_sites;
-                site.iterations *= u64::from(releases);
-                if (window > 0 || site.is_poll || site.iterations > 0)
+                let window = match site.spin_role {
+                    Some(SpinRole::JvmCounter) if !releases => continue,
+                    Some(SpinRole::JvmCounter | SpinRole::Awaited) if releases => 0,
+                    _ => policy.draw_window(mapping, &mut random),
+                };
+                site.is_poll |= boot.preemption.yields_at_all_sites;
+                if !releases {
+                    site.spin_role = None;
+                }
+                if (window > 0 || site.is_poll || site.spin_role == Some(SpinRole::Retry))
                     && let Some(address) = mapping.address_of(site.offset)
                     && let original = thread.tracee.replace_code(address, BREAKPOINT)?
                     && original != BREAKPOINT
                 {
-                    let armed =
-                        ArmedSite { address, site, original, window, left: window, passes: 0 };
+                    let armed = ArmedSite {
+                        address,
+                        site,
+                        original,
+                        window,
+                        left: window,
+                        passes: 0,
+                        loop_state: 0,
+                        progress: 0,
+                    };
                     all.insert(all.partition_point(|other| other.address < address), armed);
                 }
             }
@@ -205,15 +224,23 @@ impl Node {
         if flow == Flow::Continue && site.is_poll && !was_delayed {
             flow = self.pass_poll_site(tid);
         }
-        let may_spin = site.iterations > 0 && !self.delayed_threads().is_empty();
+        if flow == Flow::Continue && !was_delayed && site.spin_role == Some(SpinRole::JvmCounter) {
+            flow = self.pass_jvm_counter(tid)?;
+        }
+        let is_retry = site.spin_role == Some(SpinRole::Retry) && !site.is_poll;
+        let mut may_spin =
+            is_retry && (was_delayed || self.threads.values().any(|it| it.is_delayed));
         if flow == Flow::Continue && may_spin && !was_delayed {
-            flow = self.count_spins(tid, site.iterations);
+            flow = self.pass_retry_site(tid, index)?;
+            may_spin = self.processes[&pid].sync_sites.all[index].progress < PROGRESS_PASSES_MAX;
         }
         let thread = self.thread_mut(tid);
         if left == u64::from(is_counted) && !site.is_poll && !may_spin {
             thread.tracee.replace_code(address, original)?;
-            if site.iterations > 0 {
-                self.process_mut(pid).sync_sites.idle_loops.push(address);
+            if is_retry {
+                let sites = &mut self.process_mut(pid).sync_sites;
+                sites.all[index].progress = 0;
+                sites.idle_loops.push(address);
             }
         } else if flow == Flow::EndTurn {
             thread.delayed_at = Some(address);
@@ -223,22 +250,38 @@ impl Node {
         Ok(flow)
     }
 
-    /// Counts iterations of a loop that may be waiting for a delayed thread. After enough of them,
-    /// the delayed threads continue and this one sleeps.
-    fn count_spins(&mut self, tid: Tid, iterations: u64) -> Flow {
-        self.thread_mut(tid).spins += iterations;
-        if self.threads[&tid].spins < SPINS_MAX {
-            return Flow::Continue;
+    /// Lets time pass, so that stalls end, if the thread's state is that of the previous pass.
+    fn pass_retry_site(&mut self, tid: Tid, index: usize) -> Result<Flow, Failure> {
+        let thread = &self.threads[&tid];
+        let registers = thread.tracee.registers()?;
+        let start = Ptr::new(registers.stack_pointer().wrapping_sub(8 * FRAME_WORDS as u64));
+        let mut words: Vec<u64> =
+            thread.tracee.read_array(start, 2 * FRAME_WORDS).unwrap_or_default();
+        words.extend(&registers.0[..GENERAL_REGISTERS]);
+        let state = Random::keyed(&words).below(u64::MAX);
+        let armed = &mut self.process_mut(thread.pid).sync_sites.all[index];
+        if std::mem::replace(&mut armed.loop_state, state) != state {
+            armed.progress += 1;
+            return Ok(Flow::Continue);
+        }
+        armed.progress = 0;
+        let flow = self.pass_poll_site(tid);
+        // This thread may hold another spin lock, so its sleep counts as a delay.
+        self.thread_mut(tid).is_delayed = flow == Flow::EndTurn;
+        Ok(flow)
+    }
+
+    /// Ends all stalls and yields, if a Java thread is in a loop. If the loop went on for a whole
+    /// stall, the JVM would optimise it, and remove its counter.
+    fn pass_jvm_counter(&mut self, tid: Tid) -> Result<Flow, Failure> {
+        // The second argument is the loop's branch. It is null or -1 for a counter of calls.
+        let branch = self.threads[&tid].tracee.registers()?.call().arguments[1];
+        if matches!(branch as i32, 0 | -1) {
+            return Ok(Flow::Continue);
         }
         self.scheduler.wake_in_order(self.delayed_threads());
-        let nanos = self.boot.preemption.sync_stall.div_ceil(RELEASE_DIVISOR);
-        let end = self.clock.monotonic.saturating_add(nanos);
-        self.process_mut(self.threads[&tid].pid).sync_sites.stalled_until = end;
-        // This thread may hold a spin lock too, so its sleep counts as a delay.
-        let thread = self.thread_mut(tid);
-        (thread.spins, thread.is_delayed) = (0, true);
-        self.sleep(tid, nanos, Wait::new(Interruption::Never));
-        Flow::EndTurn
+        self.scheduler.enqueue(tid);
+        Ok(Flow::EndTurn)
     }
 
     /// Counts a pass through a site, and decides at random whether it stalls. If stalls may

@@ -153,6 +153,22 @@ impl Binary {
         callees
     }
 
+    /// Returns the addresses of the functions whose symbols begin with one of `prefixes`. Ignores a
+    /// separate debug file, because installing one must not change a run.
+    pub(super) fn find_entries(&self, prefixes: &[&str]) -> Vec<u64> {
+        let tables = [self.elf.dynamic_symbol_table(), self.elf.symbol_table()];
+        let mut entries = Vec::new();
+        for (symbols, names) in tables.iter().flatten().flatten() {
+            for symbol in symbols.iter().filter(|it| !it.is_undefined()) {
+                let name = names.get(symbol.st_name as usize).unwrap_or_default();
+                if prefixes.iter().any(|prefix| name.starts_with(prefix)) {
+                    entries.push(symbol.st_value);
+                }
+            }
+        }
+        entries
+    }
+
     pub(super) fn find_variable(&self, name: &str) -> Option<u64> {
         let (symbols, names) = self.elf.symbol_table().ok()??;
         let mut symbols = symbols.iter();

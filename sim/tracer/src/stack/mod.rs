@@ -14,7 +14,7 @@ mod tests;
 
 pub(crate) use maps::{Mapping, read_mappings};
 pub(crate) use sites::KnownStacks;
-pub(crate) use sync_sites::{Operation, OperationKind, SyncSite};
+pub(crate) use sync_sites::{Operation, OperationKind, SpinRole, SyncSite};
 
 use crate::arch::Registers;
 use crate::frame::Frame;

@@ -45,8 +45,8 @@ const NATIVE_CALLEES: [&str; 6] =
 /// iterations of a loop. Their entries are the only fixed code that a spinning Java thread passes.
 const JVM_LOOP_COUNTERS: [&str; 2] =
     ["_ZN18InterpreterRuntime26frequency_counter_overflowE", "_ZN8Runtime116counter_overflowE"];
-/// The [`SyncSite::iterations`] of those entries. Frequent calls of a method reach them too.
-const JVM_ITERATIONS: u64 = 64;
+/// The functions of glibc and of Go whose sites are [`SpinRole::Awaited`].
+const AWAITED: [&str; 2] = ["pthread_rwlock_", "sync/atomic.(*Value)."];
 
 /// An instruction that may be a site or form a loop.
 #[derive(Clone, Copy, Debug)]
@@ -72,9 +72,18 @@ pub(crate) struct SyncSite {
     pub(crate) offset: u64,
     /// Whether the site is a spin hint, or a `select` with a `default` in a loop.
     pub(crate) is_poll: bool,
-    /// How many iterations of a possible spin loop one pass counts for, or 0 outside such loops.
-    pub(crate) iterations: u64,
-    pub(crate) can_stall: bool,
+    pub(crate) spin_role: Option<SpinRole>,
+}
+
+/// How a site takes part in a spin loop that has no spin hint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SpinRole {
+    /// An atomic instruction in a short loop, which may acquire a spin lock.
+    Retry,
+    /// The entry of one of [`JVM_LOOP_COUNTERS`].
+    JvmCounter,
+    /// Other threads may wait for this site's function in a loop of loads, which has no site.
+    Awaited,
 }
 
 /// The functions to search in a file, and the calls to look for.
@@ -89,6 +98,8 @@ struct Targets {
     wakers: Vec<u64>,
     /// The addresses of [`JVM_LOOP_COUNTERS`].
     loop_counters: Vec<u64>,
+    /// The addresses of [`AWAITED`].
+    awaited: Vec<u64>,
 }
 
 impl ProcessCode {
@@ -114,16 +125,16 @@ fn find_sites(binary: &Binary) -> Vec<SyncSite> {
     for &Range { start: entry, end } in &targets.functions {
         let operations = code(entry, end).and_then(|code| decode_operations(code, entry));
         let operations = operations.unwrap_or_default();
-        let mut add = |address: u64, is_poll, iterations| {
+        let awaited = targets.awaited.contains(&entry).then_some(SpinRole::Awaited);
+        let mut add = |address: u64, is_poll, role| {
             if address < end && code(address, end).is_some_and(can_have_breakpoint) {
                 let offset = address - start + text_offset;
                 sites.pop_if(|last| last.offset == offset);
-                let can_stall = !targets.loop_counters.contains(&address);
-                sites.push(SyncSite { offset, is_poll, iterations, can_stall });
+                sites.push(SyncSite { offset, is_poll, spin_role: awaited.or(role) });
             }
         };
         if targets.loop_counters.contains(&entry) {
-            add(entry, false, JVM_ITERATIONS);
+            add(entry, true, Some(SpinRole::JvmCounter));
         }
         for (index, &Operation { address, next, kind }) in operations.iter().enumerate() {
             // Go jumps back to a function's entry after growing the stack, which is no loop.
@@ -135,14 +146,14 @@ fn find_sites(binary: &Binary) -> Vec<SyncSite> {
                 OperationKind::Atomic => {
                     // A retry loop ends with the next jump, or has its exit there.
                     let is_retried = operations[index + 1..].iter().take(2).any(closes_loop);
-                    add(address, false, u64::from(is_retried));
+                    add(address, false, is_retried.then_some(SpinRole::Retry));
                 }
-                OperationKind::SpinHint => add(address, true, 0),
+                OperationKind::SpinHint => add(address, true, None),
                 OperationKind::Call(callee) if targets.callees.binary_search(&callee).is_ok() => {
                     let is_poll = targets.polls.contains(&callee);
-                    add(address, is_poll && operations[index..].iter().any(closes_loop), 0);
+                    add(address, is_poll && operations[index..].iter().any(closes_loop), None);
                     if targets.wakers.contains(&callee) {
-                        add(next, false, 0);
+                        add(next, false, None);
                     }
                 }
                 OperationKind::Call(_) | OperationKind::Jump(_) => {}
@@ -158,6 +169,9 @@ fn go_targets(table: &GoTable) -> Targets {
         let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|it| name.starts_with(it));
         if has_prefix(&GO_CALLEES) && !name.starts_with("sync.(*Pool)") {
             targets.callees.push(range.start);
+        }
+        if has_prefix(&AWAITED) {
+            targets.awaited.push(range.start);
         }
         match name {
             "runtime.selectnbrecv" | "runtime.selectnbsend" => targets.polls.push(range.start),
@@ -197,7 +211,7 @@ fn native_targets(binary: &Binary) -> Targets {
             functions.push(function.initial_address()..function.end_address());
         }
     }
-    let loop_counters =
-        binary.find_callees(&|name| JVM_LOOP_COUNTERS.iter().any(|it| name.starts_with(it)));
-    Targets { functions, callees, loop_counters, ..Targets::default() }
+    let loop_counters = binary.find_entries(&JVM_LOOP_COUNTERS);
+    let awaited = binary.find_entries(&AWAITED);
+    Targets { functions, callees, loop_counters, awaited, ..Targets::default() }
 }

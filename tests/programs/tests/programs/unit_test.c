@@ -46,6 +46,11 @@ static void *work(void *argument) {
             while (atomic_exchange(&is_done, 1)) {}
             steps++, is_done = 0;
         }
+        // This loop makes progress, so it must not be slowed down.
+        for (int i = 0; i < 1000000; i++) steps++;
+    } else if (is("rwlock")) {
+        static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
+        for (int i = 0; i < 20; i++) pthread_rwlock_wrlock(&lock), pthread_rwlock_unlock(&lock);
     } else if (id == 1) {
         usleep(1000);
         is_done = !is("forever");

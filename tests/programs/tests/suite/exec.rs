@@ -23,7 +23,7 @@ tests![
     test_that_a_junit_report_lists_as_skipped_is_not_fixed,
     replay_has_the_same_date_and_size_of_environment,
     bad_options_are_one_error,
-    stalled_owner_of_a_spin_lock_is_released,
+    stalled_owner_of_a_lock_causes_no_hang,
     budget_ends_a_run_that_is_in_progress,
     failure_is_saved_before_the_search_is_interrupted,
 ];
@@ -94,7 +94,7 @@ fn race_at_an_atomic_is_found_replayed_and_explained() {
     explained.assert_has("      work (").assert_has("the shortest stall that still fails");
     let head = Vec::from_iter(explained.out.lines().take(4)).join("\n");
     assert!(head.contains(") stalled in work (") && head.contains("meanwhile, thread "), "{head}");
-    let replay = project.squall(1, &["run", found.repro()]).out;
+    let replay = project.squall(1, &["run", found.repro()]).out + &explained.out;
     assert!(!replay.contains("driver") && !replay.contains("storm"), "{replay}");
     project.squall(0, &["shrink", found.repro(), "--out=../small.json"]);
     project.squall(1, &["run", "../small.json"]).assert_has("overbooked");
@@ -262,7 +262,8 @@ fn bad_options_are_one_error() {
     project.squall(2, &["exec", "go", "test"]).assert_has("go test -exec");
 }
 
-fn stalled_owner_of_a_spin_lock_is_released() {
+fn stalled_owner_of_a_lock_causes_no_hang() {
+    Project::new("rwlock").squall(0, &["exec", "--seeds=12", &PROGRAM, "rwlock"]);
     // On Arm, an atomic operation may be a call, which is not the site of a loop.
     if cfg!(target_arch = "x86_64") {
         Project::new("spinlock").squall(0, &["exec", "--seeds=6", &PROGRAM, "spinlock"]);

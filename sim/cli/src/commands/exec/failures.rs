@@ -99,7 +99,7 @@ impl Reporter<'_> {
         self.last_progress = now;
         let name = self.program.file_name().unwrap_or_default().display();
         let runs = format_count(units.iter().map(|unit| unit.runs).sum(), "run");
-        let failed = format_count(self.saved.len() as u64, "failure");
+        let failed = format_count(self.saved.iter().filter(|it| it.1).count() as u64, "failure");
         let line = format!("squall: {name} · {} s · {runs} · {failed}", now.as_secs());
         console.show_progress(&line);
         self.terminal.iter_mut().for_each(|terminal| write_line(terminal, &line));
@@ -187,8 +187,10 @@ impl Reporter<'_> {
                 ));
             }
         } else if matches!(first.outcome.ending, Ending::Undecided(_)) {
-            console.eprint_line("  next:   if a point is named above, pass it to --yield-at; else try --no-stalls or a longer \
-                 --handler-timeout");
+            console.eprint_line(
+                "  next:   try --no-stalls or a longer --handler-timeout; if `limits.yield_at` is \
+                 suggested above, pass its value to --yield-at",
+            );
         }
         Ok(())
     }

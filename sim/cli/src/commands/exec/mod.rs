@@ -145,7 +145,8 @@ pub(crate) fn exec(
     std::thread::scope(|scope| {
         let (workers, template) = (&Workers::start(scope, subject, jobs, timeout), &template);
         let deadline = budget.map(|budget| start + budget);
-        let mut search = Search { template, workers, reporter, deadline };
+        let mut search =
+            Search { template, workers, reporter, deadline, boot_time: Duration::ZERO };
         let results = run_command(&mut search, &command, seeds, options.together, console)?;
         let exit = report(&results, &command, &mut search.reporter, console);
         if budget != limit && results.units().any(Unit::has_seeds) && !(console.interrupted)() {
@@ -209,6 +210,7 @@ fn report(
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let (Results { whole, tests, .. }, shown) = (results, results.shown());
+    results.print_run_counts(console);
     if command.iter().any(|word| word == GO_JSON_FLAG) && !tests.is_empty() {
         results.print_all_outputs(console)?;
     } else if let Some(trial) = shown {
@@ -237,7 +239,7 @@ fn report(
     }
     match shown.map_or(0, |trial| trial.exit_code) {
         _ if (console.interrupted)() => Ok(Exit::Interrupted),
-        _ if results.units().all(|unit| unit.runs == 0) => Ok(Exit::Undecided),
+        0 if !results.has_run_every_test() => Ok(Exit::Undecided),
         0 => Ok(Exit::Fine),
         code => Err(CliError::CommandFailed(code)),
     }

@@ -21,11 +21,14 @@ const TURN_MIN: Duration = Duration::from_millis(500);
 /// Beside its tests, the whole binary gets about one in this many parts of the time.
 const WHOLE_SHARE: u32 = 5;
 /// Cancelled runs are retried while they have taken less than one in this many parts of the time.
-const RETRY_SHARE: u32 = 3;
+const RETRY_SHARE: u32 = 2;
+/// A turn includes restoring the services, so it lasts at least their boot divided by this.
+const BOOT_DIVISOR: u32 = 3;
 
 struct Turn {
     unit: usize,
     work: Work,
+    sent_at: Duration,
     /// When the command started. A boot of services is not part of a turn.
     since: Duration,
     has_started: bool,
@@ -38,6 +41,8 @@ pub(super) struct Search<'a> {
     pub(super) reporter: Reporter<'a>,
     /// The end of the budget on the console's clock.
     pub(super) deadline: Option<Duration>,
+    /// The longest time before a command started, which is what killing a run may cost.
+    pub(super) boot_time: Duration,
 }
 
 impl<'a> Search<'a> {
@@ -59,31 +64,20 @@ impl<'a> Search<'a> {
                 && let Some(unit) = choose_unit(units, &turns, lost, left)
             {
                 let work = self.start(worker, &mut units[unit])?;
-                turns[worker] =
-                    Some(Turn { unit, work, since: now, has_started: false, cancelled_at: None });
+                turns[worker] = Some(Turn {
+                    unit,
+                    work,
+                    sent_at: now,
+                    since: now,
+                    has_started: false,
+                    cancelled_at: None,
+                });
             }
             if turns.iter().all(Option::is_none) {
                 console.show_progress("");
                 return Ok(());
             }
-            let is_waiting =
-                |index: usize| units[index].has_work() && count_turns(&turns, index) == 0;
-            // With one test, the whole binary is that test.
-            let is_contended = units.len() > 2 && (0..units.len()).any(is_waiting);
-            for (turn, tap) in turns.iter_mut().zip(&self.workers.taps) {
-                let Some(turn) = turn else { continue };
-                turn.has_started |= tap.state().has_started;
-                if !turn.has_started {
-                    turn.since = now;
-                }
-                let end = budget.map(|it| turn.since + turn_length(units, turn.unit, it));
-                if turn.cancelled_at.is_some_and(|at| now > at + GRACE) {
-                    tap.abort(String::new());
-                } else if is_over || is_contended && end.is_some_and(|end| now > end) {
-                    tap.state().is_cancelled = true;
-                    turn.cancelled_at.get_or_insert(now);
-                }
-            }
+            self.cancel_late_turns(units, &mut turns, budget, now, is_over);
             self.reporter.show_progress(units, console);
             let Some((worker, reply)) = self.workers.receive(TICK) else { continue };
             let turn = turns[worker].take().expect("only a busy worker replies");
@@ -98,6 +92,36 @@ impl<'a> Search<'a> {
             }
             record(unit, turn.work, reply);
             self.reporter.save_new_failures(unit, console)?;
+        }
+    }
+
+    fn cancel_late_turns(
+        &mut self,
+        units: &[Unit<'_>],
+        turns: &mut [Option<Turn>],
+        budget: Option<Duration>,
+        now: Duration,
+        is_over: bool,
+    ) {
+        let is_waiting = |index: usize| units[index].has_work() && count_turns(turns, index) == 0;
+        // With one test, the whole binary is that test.
+        let is_contended = units.len() > 2 && (0..units.len()).any(is_waiting);
+        for (turn, tap) in turns.iter_mut().zip(&self.workers.taps) {
+            let Some(turn) = turn else { continue };
+            turn.has_started |= tap.state().has_started;
+            if !turn.has_started {
+                turn.since = now;
+                self.boot_time = self.boot_time.max(now - turn.sent_at);
+            }
+            let length = budget.map(|it| turn_length(units, turn.unit, it));
+            let end = length.map(|it| turn.since + it.max(self.boot_time / BOOT_DIVISOR));
+            let grace = if is_over { GRACE } else { GRACE.max(self.boot_time) };
+            if turn.cancelled_at.is_some_and(|at| now > at + grace) {
+                tap.abort(String::new());
+            } else if is_over || is_contended && end.is_some_and(|end| now > end) {
+                tap.state().is_cancelled = true;
+                turn.cancelled_at.get_or_insert(now);
+            }
         }
     }
 

@@ -23,6 +23,11 @@ impl<'a> Results<'a> {
         self.tests.iter().chain([&self.whole])
     }
 
+    /// Returns true if each test has a finished run, on its own or as part of the whole binary.
+    pub(super) fn has_run_every_test(&self) -> bool {
+        self.whole.runs > 0 || !self.tests.is_empty() && self.tests.iter().all(|it| it.runs > 0)
+    }
+
     /// Returns each failure with its unit. If a test fails both alone and as part of the whole
     /// command, only the failure from running it alone is listed.
     pub(super) fn list_failures(&self) -> Vec<(&Failure, &Unit<'a>)> {
@@ -109,9 +114,35 @@ impl<'a> Results<'a> {
                 _ => {}
             }
         }
-        let lists = [("no run ended in time for", unfinished), ("a slow run did not end:", slow)];
-        let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
-        lists.map(|(text, names)| format!("squall: warning: {text} {}", abridge(&names))).collect()
+        let missing = if self.whole.runs > 0 {
+            "only the whole binary has run"
+        } else {
+            "no run ended in time for"
+        };
+        let mut lines = Vec::new();
+        for (text, names) in [(missing, unfinished), ("a slow run did not end:", slow)] {
+            if !names.is_empty() {
+                lines.push(format!("squall: warning: {text} {}", abridge(&names)));
+            }
+        }
+        if !self.has_run_every_test() {
+            lines.push(
+                "  a pass needs one run of each test; allow more time, or skip the slow ones"
+                    .into(),
+            );
+        }
+        lines
+    }
+
+    /// Lists the runs of each test, unless all have the same number.
+    pub(super) fn print_run_counts(&self, console: &mut Console<'_>) {
+        if self.tests.iter().any(|it| it.runs != self.tests[0].runs) {
+            let items = self.tests.iter().map(|it| format!("{} {}", it.name, it.runs));
+            console.eprint_line("squall: runs of each test");
+            for line in wrap_list(&Vec::from_iter(items), WIDTH - 4) {
+                console.eprint_line(&format!("    {line}"));
+            }
+        }
     }
 
     pub(super) fn print_totals(&self, reporter: &mut Reporter<'_>, console: &mut Console<'_>) {
@@ -122,7 +153,12 @@ impl<'a> Results<'a> {
             [unit] => (unit.runs, unit.name.clone()),
             _ => (runs().sum(), format_count(tests.len() as u64, "test")),
         };
-        let failed = format_count(self.list_failures().len() as u64, "failure");
+        let failures = self.list_failures();
+        let undecided = failures.iter().filter(|(it, _)| !it.first.has_verdict()).count();
+        let mut failed = format_count((failures.len() - undecided) as u64, "failure");
+        if undecided > 0 {
+            failed += &format!(", {} without a verdict", format_count(undecided as u64, "test"));
+        }
         let total = format_count(total, "run");
         reporter.announce(&format!("squall: {total} of {subject}, {failed}"), console);
         let (2.., Some(fewest), Some(most)) = (tests.len(), runs().min(), runs().max()) else {
@@ -134,12 +170,6 @@ impl<'a> Results<'a> {
         let line =
             format!("  {low}{each} of each test, and {together} of {} as a whole", whole.name);
         reporter.announce(&line, console);
-        if fewest < most {
-            let items = Vec::from_iter(tests.iter().map(|it| format!("{} {}", it.name, it.runs)));
-            wrap_list(&items, WIDTH - 4)
-                .iter()
-                .for_each(|it| console.eprint_line(&format!("    {it}")));
-        }
     }
 }
 
