@@ -8,6 +8,7 @@ use crate::ops::measuring::{format_measure_command, store_measurement};
 use crate::ops::{exec_repro, inputs, lost_checks, repro_file, scenario_edits, secrets};
 use crate::options::{LimitArgs, heading};
 use crate::output::formatting::{format_count, shell_quote_path};
+use crate::output::verdict::format_property;
 use serde_json::{Value, json};
 use squall_config::programs::RecordedHost;
 use squall_engine::subject::Subject;
@@ -87,6 +88,7 @@ pub(crate) fn verify(
         let (subject, mut repro) = read_failure(catalogue, path)?;
         if !options.json {
             let signature = repro.signature.as_deref().unwrap_or_default();
+            let signature = format_property(signature, &repro.plan);
             console.print_title(&format!("{path} · {signature}"))?;
         }
         let packed = repro_file::is_archive(path).then_some(ARCHIVE_NOTE);

@@ -21,6 +21,8 @@ pub(super) struct Turn {
     has_seen_signals: bool,
     /// A stop that occurred during single-stepping. It is handled before the thread resumes.
     pub(super) unhandled_stop: Option<Stop>,
+    /// The address of each pass in which a possible spin loop has made progress.
+    pub(super) loop_progress: Vec<u64>,
 }
 
 impl Node {

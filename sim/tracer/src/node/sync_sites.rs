@@ -36,7 +36,7 @@ const PASSES_PER_EXCLUSIVE_STALL: u64 = 6;
 /// The length of a round, as a multiple of the longest stall.
 const ROUND_STALLS: u64 = 100;
 /// A loop that makes progress in this many passes loses its breakpoint until the next turn.
-const PROGRESS_PASSES_MAX: u32 = 16;
+const PROGRESS_PASSES_MAX: usize = 16;
 /// The words on each side of the stack pointer that can show progress. Unoptimised code keeps its
 /// loop counters there.
 const FRAME_WORDS: usize = 16;
@@ -57,8 +57,6 @@ struct ArmedSite {
     passes: u64,
     /// A hash of the registers and the stack frame in the latest pass during a delay.
     loop_state: u64,
-    /// How often `loop_state` has changed since the site last lost its breakpoint.
-    progress: u32,
 }
 
 /// The armed sites of one process.
@@ -156,7 +154,6 @@ impl Node {
                         left: window,
                         passes: 0,
                         loop_state: 0,
-                        progress: 0,
                     };
                     all.insert(all.partition_point(|other| other.address < address), armed);
                 }
@@ -231,16 +228,15 @@ impl Node {
         let mut may_spin =
             is_retry && (was_delayed || self.threads.values().any(|it| it.is_delayed));
         if flow == Flow::Continue && may_spin && !was_delayed {
-            flow = self.pass_retry_site(tid, index)?;
-            may_spin = self.processes[&pid].sync_sites.all[index].progress < PROGRESS_PASSES_MAX;
+            flow = self.pass_retry_site(tid, index, turn)?;
+            let progress = turn.loop_progress.iter().filter(|it| **it == address).count();
+            may_spin = progress < PROGRESS_PASSES_MAX;
         }
         let thread = self.thread_mut(tid);
         if left == u64::from(is_counted) && !site.is_poll && !may_spin {
             thread.tracee.replace_code(address, original)?;
             if is_retry {
-                let sites = &mut self.process_mut(pid).sync_sites;
-                sites.all[index].progress = 0;
-                sites.idle_loops.push(address);
+                self.process_mut(pid).sync_sites.idle_loops.push(address);
             }
         } else if flow == Flow::EndTurn {
             thread.delayed_at = Some(address);
@@ -251,7 +247,12 @@ impl Node {
     }
 
     /// Lets time pass, so that stalls end, if the thread's state is that of the previous pass.
-    fn pass_retry_site(&mut self, tid: Tid, index: usize) -> Result<Flow, Failure> {
+    fn pass_retry_site(
+        &mut self,
+        tid: Tid,
+        index: usize,
+        turn: &mut Turn,
+    ) -> Result<Flow, Failure> {
         let thread = &self.threads[&tid];
         let registers = thread.tracee.registers()?;
         let start = Ptr::new(registers.stack_pointer().wrapping_sub(8 * FRAME_WORDS as u64));
@@ -261,10 +262,9 @@ impl Node {
         let state = Random::keyed(&words).below(u64::MAX);
         let armed = &mut self.process_mut(thread.pid).sync_sites.all[index];
         if std::mem::replace(&mut armed.loop_state, state) != state {
-            armed.progress += 1;
+            turn.loop_progress.push(armed.address);
             return Ok(Flow::Continue);
         }
-        armed.progress = 0;
         let flow = self.pass_poll_site(tid);
         // This thread may hold another spin lock, so its sleep counts as a delay.
         self.thread_mut(tid).is_delayed = flow == Flow::EndTurn;
