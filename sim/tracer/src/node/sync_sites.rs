@@ -37,6 +37,9 @@ const PASSES_PER_EXCLUSIVE_STALL: u64 = 6;
 const ROUND_STALLS: u64 = 100;
 /// A loop that makes progress in this many passes loses its breakpoint until the next turn.
 const PROGRESS_PASSES_MAX: usize = 16;
+/// A spinning thread may hold another lock, so its sleeps count as delays for this many passes.
+/// Without a limit, two loops with unseen progress would keep each other's breakpoints for ever.
+const DELAYED_POLLS_MAX: u64 = 2_048;
 /// The words on each side of the stack pointer that can show progress. Unoptimised code keeps its
 /// loop counters there.
 const FRAME_WORDS: usize = 16;
@@ -266,8 +269,8 @@ impl Node {
             return Ok(Flow::Continue);
         }
         let flow = self.pass_poll_site(tid);
-        // This thread may hold another spin lock, so its sleep counts as a delay.
-        self.thread_mut(tid).is_delayed = flow == Flow::EndTurn;
+        let thread = self.thread_mut(tid);
+        thread.is_delayed = flow == Flow::EndTurn && thread.site_polls < DELAYED_POLLS_MAX;
         Ok(flow)
     }
 

@@ -46,7 +46,7 @@ static void *work(void *argument) {
             while (atomic_exchange(&is_done, 1)) {}
             steps++, is_done = 0;
         }
-        // This loop makes progress, so it must not be slowed down.
+        // This loop looks like a spin, because `i` is far from the stack pointer.
         for (int i = 0; i < 1000000; i++) steps++;
     } else if (is("rwlock")) {
         static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;

@@ -266,7 +266,8 @@ fn stalled_owner_of_a_lock_causes_no_hang() {
     Project::new("rwlock").squall(0, &["exec", "--seeds=12", &PROGRAM, "rwlock"]);
     // On Arm, an atomic operation may be a call, which is not the site of a loop.
     if cfg!(target_arch = "x86_64") {
-        Project::new("spinlock").squall(0, &["exec", "--seeds=6", &PROGRAM, "spinlock"]);
+        Project::new("spinlock")
+            .squall(0, &["exec", "--seeds=6", "--timeout=3s", &PROGRAM, "spinlock"]);
     }
 }
 
