@@ -50,7 +50,11 @@ static void *work(void *argument) {
         for (int i = 0; i < 1000000; i++) steps++;
     } else if (is("rwlock")) {
         static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
-        for (int i = 0; i < 20; i++) pthread_rwlock_wrlock(&lock), pthread_rwlock_unlock(&lock);
+        for (int i = 0; i < 20; i++) {
+            pthread_rwlock_wrlock(&lock);
+            pthread_rwlock_unlock(&lock);
+            usleep(50);
+        }
     } else if (id == 1) {
         usleep(1000);
         is_done = !is("forever");

@@ -156,7 +156,7 @@ fn rust_tests_continue_after_a_crash_and_a_hang() {
     for (filter, warning) in [("typo", "no test of libtest ran"), ("ignored", "skipped (1 test)")] {
         project.squall(0, &["exec", "--no-stalls", "./libtest", filter]).assert_has(warning);
     }
-    assert_eq!(project.squall(0, &["exec", "--seeds=2", "./libtest", "--list"]).err, "");
+    assert_eq!(project.squall(0, &["exec", "--for=1ns", "./libtest", "--list"]).err, "");
 }
 
 fn repro_can_be_packed_and_its_fix_verified() {
@@ -263,7 +263,7 @@ fn bad_options_are_one_error() {
 }
 
 fn stalled_owner_of_a_lock_causes_no_hang() {
-    Project::new("rwlock").squall(0, &["exec", "--seeds=12", &PROGRAM, "rwlock"]);
+    Project::new("rwlock").squall(0, &["exec", "--seeds=16", &PROGRAM, "rwlock"]);
     // On Arm, an atomic operation may be a call, which is not the site of a loop.
     if cfg!(target_arch = "x86_64") {
         Project::new("spinlock")

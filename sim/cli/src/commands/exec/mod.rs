@@ -118,7 +118,7 @@ pub(crate) fn exec(
     let limit = options.search.time_limit.as_ref().map(|it| inputs::parse_duration("--for", it));
     let (limit, go_limit) =
         (limit.transpose()?, go_timeout(&options.command).map(|it| it + GO_OVERTIME));
-    let budget = limit.into_iter().chain(go_limit).min();
+    let mut budget = limit.into_iter().chain(go_limit).min();
     reject_go_test(&options.command)?;
     let directory = std::env::current_dir()
         .map_err(|error| CliError::Usage(format!("cannot read the working directory: {error}")))?;
@@ -127,9 +127,9 @@ pub(crate) fn exec(
     let program = store.preserve(files::locate(&options.command[0], console)?)?;
     let (command, harness) = prepare_command(options, &program, &mut store);
     options.outputs.iter().try_for_each(|path| store.add_output(path, &directory))?;
-    // nextest also asks its runner for the list of tests.
+    // nextest also asks its runner for the list of tests, and fails without it.
     if harness.is_some_and(|it| it.only_lists(&command)) {
-        seeds = *seeds.start()..=*seeds.start();
+        (seeds, budget) = (*seeds.start()..=*seeds.start(), None);
     }
     let is_buffered = is_from_go_test(&command) && !console.err_is_terminal;
     let reporter = Reporter {
