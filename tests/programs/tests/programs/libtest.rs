@@ -19,5 +19,5 @@ fn unselected() {
 }
 
 #[test]
-#[ignore]
+#[ignore = "runs in a subprocess"]
 fn ignored() {}

@@ -156,6 +156,7 @@ fn rust_tests_continue_after_a_crash_and_a_hang() {
     for (filter, warning) in [("typo", "no test of libtest ran"), ("ignored", "skipped (1 test)")] {
         project.squall(0, &["exec", "--no-stalls", "./libtest", filter]).assert_has(warning);
     }
+    assert_eq!(project.squall(0, &["exec", "--no-stalls", "./libtest", "--ignored"]).err, "");
     assert_eq!(project.squall(0, &["exec", "--for=1ns", "./libtest", "--list"]).err, "");
 }
 

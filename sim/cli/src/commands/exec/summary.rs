@@ -97,7 +97,8 @@ impl<'a> Results<'a> {
         }
         if !targets.is_empty() {
             lines.push(format!("squall: hint: a test could not connect to {}", abridge(&targets)));
-            lines.push("  the host's servers are out of reach; --with compose.yaml provides a project's published ports".to_string());
+            let advice = "run the services with --with compose.yaml";
+            lines.push(format!("  the host's servers are out of reach; {advice}"));
         }
         lines
     }
