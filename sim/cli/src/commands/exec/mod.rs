@@ -268,6 +268,11 @@ fn query(
 ) -> Result<Option<Trial>, CliError> {
     let mut units = [Unit::new(Role::Query, "list", command, seed..=seed)];
     search.run(&mut units, console)?;
+    if let Some(trial) = units[0].first.as_ref().filter(|trial| !trial.has_verdict()) {
+        let reason = trial.message().lines().next().unwrap_or_default();
+        let line = format!("squall: warning: cannot list the tests: {reason}");
+        search.reporter.announce(&line, console);
+    }
     Ok(units[0].first.take().filter(|trial| trial.exit_code == 0))
 }
 
