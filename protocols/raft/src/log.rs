@@ -149,7 +149,7 @@ impl<O: fmt::Display> fmt::Display for Command<O> {
 }
 
 /// A hint in a rejected AppendEntries that lets the leader backtrack quickly (§3.5).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Conflict {
     /// The term of the conflicting entry, or `None` if the follower's log is too short.
     pub term: Option<Term>,

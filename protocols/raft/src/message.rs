@@ -12,11 +12,14 @@ use std::fmt;
 use std::rc::Rc;
 
 /// The sequence number of a heartbeat round within a term. Replies echo the round of the request.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Round(pub u64);
 
 /// A Raft message.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(bound = "")]
 pub enum Message<S: Service = Store> {
     /// A request from a client.
     Request(RequestOf<S::Operation>),
@@ -43,7 +46,7 @@ pub enum Message<S: Service = Store> {
 }
 
 /// The arguments of a vote or pre-vote request.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Ballot {
     /// The term of the election.
     pub term: Term,
@@ -52,7 +55,7 @@ pub struct Ballot {
 }
 
 /// The reply to a vote or pre-vote request.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
     /// The voter's term, or the requested term if a pre-vote is granted.
     pub term: Term,
@@ -61,7 +64,7 @@ pub struct Vote {
 }
 
 /// The arguments of an AppendEntries request.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AppendRequest<O = KvOp> {
     /// The leader's term.
     pub term: Term,
@@ -77,18 +80,26 @@ pub struct AppendRequest<O = KvOp> {
 
 /// The arguments of an InstallSnapshot request. Snapshots are small here, so they are not split
 /// into chunks as in figure 5.3.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(bound = "")]
 pub struct SnapshotRequest<S: Service = Store> {
     /// The leader's term.
     pub term: Term,
     /// The leader's snapshot.
+    #[serde(serialize_with = "Snapshot::serialize", deserialize_with = "deserialize_rc")]
     pub snapshot: Rc<Snapshot<S>>,
     /// The leader's latest heartbeat round.
     pub round: Round,
 }
 
+fn deserialize_rc<'de, T: Deserialize<'de>, D: serde::Deserializer<'de>>(
+    reader: D,
+) -> Result<Rc<T>, D::Error> {
+    T::deserialize(reader).map(Rc::new)
+}
+
 /// A follower's reply to AppendEntries or InstallSnapshot.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AppendResponse {
     /// The follower's term.
     pub term: Term,
@@ -99,7 +110,7 @@ pub struct AppendResponse {
 }
 
 /// The result of an AppendEntries or InstallSnapshot request.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Outcome {
     /// The follower's log durably matches the leader's up to `matched`.
     Accepted {

@@ -107,12 +107,12 @@ fn documented_commands_and_options_exist() {
         let page = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         for code in extract_code_snippets(&text) {
             let Some(arguments) = parse_squall_arguments(code) else {
-                // The snippet may be a bare option. `containers.md` is exempt because it mentions
-                // the options of Docker.
+                // The snippet may be a bare option. Two pages are exempt because they mention the
+                // options of other programs.
                 let option = code.split_whitespace().next().unwrap_or_default();
                 let is_option = option.starts_with("--") && !option.ends_with('-');
                 let known = commands.values().any(|help| has_option(help, option));
-                if is_option && !known && page != "containers.md" {
+                if is_option && !known && page != "containers.md" && page != "deploying.md" {
                     mismatches.push(format!("{page}: no command has {option}"));
                 }
                 continue;

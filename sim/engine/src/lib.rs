@@ -39,7 +39,7 @@ pub mod trace;
 pub mod violation_class;
 
 #[doc(hidden)]
-pub use api::{crash_points, inspection, machine, processes};
+pub use api::{crash_points, embedding, inspection, machine, processes};
 pub use api::{current, logs};
 pub use api::{decider, effect, event, fault_points, harness, host, monitor, node, protocol};
 #[doc(hidden)]

@@ -35,6 +35,7 @@ pages! {
         external_services "external-services": "mock an external API, with TLS"
         images "images": "container images, their users and their volumes"
         threads "threads": "find races between threads, and run threads that spin"
+        tokio "tokio": "test an unmodified tokio program"
     }
     "Rust protocols" {
         protocols "protocols" (formerly determinism): "timers, clients, settings and determinism"
@@ -42,6 +43,7 @@ pages! {
         invariants "invariants": "check the state inside nodes"
         tasks "tasks" + "service.rs" (formerly hosting): "async tasks and existing libraries"
         debugging "debugging" (formerly failures): "print, use a debugger, keep a repro as a test"
+        deploying "deploying": "run the tested nodes as real processes"
     }
     "after a failure" {
         shrinking "shrinking": "shrink and explain a failure"

@@ -41,6 +41,7 @@
 //! # Features
 //!
 //! * `cli`: enables `squall::main`, the command line with your own protocols and scenarios.
+//! * `runtime`: enables `squall::deploy`, which [runs nodes as real processes](guide::deploying).
 //! * `proptest`: enables `proptest` strategies for plans, faults and workloads.
 //! * `tracing`, `log`: add the records of these libraries to traces; see [`logs`].
 
@@ -108,3 +109,5 @@ pub use {check::strategies, proptest};
 pub use command_line::{main, run_command};
 #[cfg(feature = "cli")]
 pub use squall_cli::{Catalogue, Console, Exit};
+#[cfg(feature = "runtime")]
+pub use squall_runtime as deploy;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// The workspace crates that each crate may depend on. A name in parentheses is the feature that
 /// must gate the dependency.
-const ALLOWED: [(&str, &[&str]); 11] = [
+const ALLOWED: [(&str, &[&str]); 13] = [
     ("squall-checkers", &[]),
     ("squall-check", &["squall-checkers"]),
     ("squall-engine", &["squall-check"]),
@@ -27,7 +27,17 @@ const ALLOWED: [(&str, &[&str]); 11] = [
             "squall-check",
         ],
     ),
-    ("squall", &["squall-explore", "squall-engine", "squall-check", "squall-cli (cli)"]),
+    (
+        "squall",
+        &[
+            "squall-explore",
+            "squall-engine",
+            "squall-check",
+            "squall-cli (cli)",
+            "squall-runtime (runtime)",
+        ],
+    ),
+    ("squall-runtime", &["squall-engine", "squall-check"]),
     ("squall-tracer", &[]),
     ("squall-programs", &["squall", "squall-config", "squall-experiments", "squall-tracer"]),
     ("squall-scenarios", &["squall-programs", "squall-protocols", "squall", "squall-cli"]),

@@ -26,6 +26,8 @@ fn tutorial_commands_produce_documented_output() {
     }
     assert_eq!((runner.commands, runner.edits), (8, 6), "the tutorial's steps have changed");
     runner.check_rerun_command();
+    let printed = runner.execute_command("cargo run --features runtime --example deploy -- call x");
+    assert!(printed.contains("expected `read` or `write`"), "{printed}");
 }
 
 /// A fenced code block and the last non-empty line before it.
@@ -66,6 +68,8 @@ impl TutorialRunner {
         match block.info {
             "text" => self.run_commands(&block.lines),
             "rust,ignore" => self.apply_edit(block),
+            // These commands need fixed ports and a second terminal.
+            "sh" => {}
             other => panic!("{PAGE}: unsupported block type `{other}`"),
         }
     }

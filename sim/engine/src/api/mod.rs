@@ -7,6 +7,7 @@ pub mod crash_points;
 pub mod current;
 pub mod decider;
 pub mod effect;
+pub mod embedding;
 pub mod event;
 pub mod fault_points;
 pub mod harness;

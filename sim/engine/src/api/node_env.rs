@@ -135,6 +135,8 @@ pub struct NodeEnv {
     pub(crate) is_writable_input: bool,
     /// Whether the pending `Input::Start` stands for a call of `on_shutdown`.
     pub(crate) is_shutdown_input: bool,
+    /// Whether the node runs in real time, where modelled CPU work takes no time.
+    pub(crate) is_embedded: bool,
 }
 
 impl NodeEnv {
@@ -165,6 +167,7 @@ impl NodeEnv {
             send_buffers: None,
             is_writable_input: false,
             is_shutdown_input: false,
+            is_embedded: false,
             text_enabled: false,
         }
     }
@@ -185,6 +188,9 @@ impl NodeEnv {
     /// Returns how long CPU work that starts now takes, including any injected slowdown.
     #[inline]
     pub(crate) fn work_duration(&self, time: Span) -> Span {
+        if self.is_embedded {
+            return Span::ZERO;
+        }
         if self.slowness.is_empty() {
             return time;
         }

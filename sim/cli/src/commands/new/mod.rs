@@ -56,6 +56,7 @@ const TEMPLATE_FILES: &[(&str, &str)] = &[
     (".github/workflows/storms.yml", include_str!("../../../template/workflow.yml.txt")),
     ("src/lib.rs", include_str!("../../../template/lib.rs.txt")),
     ("src/main.rs", include_str!("../../../template/main.rs.txt")),
+    ("examples/deploy.rs", include_str!("../../../template/deploy.rs.txt")),
     ("tests/storms.rs", include_str!("../../../template/storms.rs.txt")),
     ("scenarios/crashes.toml", include_str!("../../../template/crashes.toml.txt")),
     ("scenarios/regressions/crashes.txt", include_str!("../../../template/regressions.txt")),
@@ -140,7 +141,7 @@ const KEYWORDS: &str = "abstract as async await become box break const continue 
 /// Crate names that are already used by Cargo, the compiler or squall.
 const RESERVED_NAMES: &str = "alloc build core deps examples incremental proc-macro proc_macro \
      squall squall-check squall-checkers squall-cli squall-engine squall-explore squall-replay \
-     std test";
+     squall-runtime std test";
 
 /// Returns the last component of `dir`, or an error if it is not a valid crate name.
 fn validate_crate_name(dir: &Path) -> Result<&str, CliError> {

@@ -150,7 +150,7 @@ pub enum Session {
 }
 
 /// An uninhabited timer type for nodes that have no timers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Never {}
 
 /// A handler's interface to the simulation: clocks, network, timers, disk and randomness.

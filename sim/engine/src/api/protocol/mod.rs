@@ -12,7 +12,8 @@ mod request;
 pub use cluster::Cluster;
 pub use no_clients::{NoClients, NoOperation};
 pub use observed::last_observed;
-pub(crate) use request::ReplyStatus;
+#[doc(hidden)]
+pub use request::ReplyStatus;
 pub use request::{Reply, ReplyOf, Request, RequestOf};
 
 use crate::api::host::MessageOf;

@@ -75,7 +75,7 @@ impl<O> RequestOf<O> {
 }
 
 /// The reply to a client request.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ReplyOf<A> {
     /// The client process that issued the request.
     pub process: Process,
@@ -128,10 +128,15 @@ impl<A: Display> Display for ReplyOf<A> {
 }
 
 /// The outcome of a request, as reported in its reply.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum ReplyStatus<A> {
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ReplyStatus<A> {
+    /// The operation took effect.
     Ok(A),
+    /// The operation never takes effect.
     Failed,
+    /// The operation may take effect.
     Unknown,
+    /// The client should ask another node.
     Redirect(Option<NodeId>),
 }

@@ -8,6 +8,7 @@
 
 mod access;
 mod backup;
+mod export;
 mod faults;
 mod frame;
 mod image;

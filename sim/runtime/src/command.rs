@@ -1,0 +1,141 @@
+//! The command line of a deployed protocol.
+
+use crate::{Client, Deployable, Error, invalid, peers::Peers, server::Server, tcp::Tcp};
+use clap::Parser;
+use serde_json::json;
+use signal_hook::consts::{SIGINT, SIGTERM};
+use squall_engine::units::Span;
+use std::process::{self, ExitCode, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
+use std::{io, net::SocketAddr, path::PathBuf, thread, time::Duration};
+
+/// Runs a protocol's nodes as real processes, without authentication or encryption.
+#[derive(Parser)]
+struct Args {
+    #[command(subcommand)]
+    command: Command,
+    /// All nodes as [KIND=]HOST:PORT, in the same order for every node and client.
+    #[arg(long, global = true, default_value = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003")]
+    peers: String,
+    /// The parent of the nodes' data directories; by default `data`, or none for `maelstrom`.
+    #[arg(long, global = true, value_name = "DIR")]
+    data: Option<PathBuf>,
+    /// A TOML file with the keys of a scenario's `[config]`.
+    #[arg(long, global = true, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Start every node on this machine, each as a process.
+    Cluster,
+    /// Run one node, such as n1.
+    Node {
+        name: String,
+        /// Listen here instead of on the node's address in --peers.
+        #[arg(long, value_name = "IP:PORT")]
+        listen: Option<SocketAddr>,
+        /// Tell the node that its earlier data directory was lost.
+        #[arg(long)]
+        disk_lost: bool,
+        /// Stop at the end of standard input, so that no node outlives `cluster`.
+        #[arg(long, hide = true)]
+        attached: bool,
+    },
+    /// Send an operation in JSON, and print its result.
+    Call {
+        operation: String,
+        /// How long to wait for the result.
+        #[arg(long, default_value = "5s")]
+        timeout: Span,
+    },
+    /// Run one node of Maelstrom's workload lin-kv, on standard input and output.
+    Maelstrom,
+}
+
+/// Runs the command line: `cluster`, `node`, `call` or `maelstrom`. The exit code is 2 for bad
+/// input, 4 if an operation's outcome is unknown, and 1 for any other failure.
+#[must_use]
+pub fn main<P: Deployable>() -> ExitCode {
+    run::<P>(&Args::parse()).unwrap_or_else(|error| {
+        eprintln!("error: {error}");
+        ExitCode::from(match error {
+            Error::Invalid(_) => 2,
+            Error::Unknown => 4,
+            _ => 1,
+        })
+    })
+}
+
+fn run<P: Deployable>(args: &Args) -> Result<ExitCode, Error> {
+    let mut config = P::Config::default();
+    if let Some(path) = &args.config {
+        let text = std::fs::read_to_string(path).map_err(|it| invalid(path.display(), it))?;
+        config = toml::from_str(&text).map_err(|it| invalid(path.display(), it))?;
+    }
+    let stop = Arc::new(AtomicBool::new(false));
+    match &args.command {
+        Command::Cluster => return run_cluster(args, &Peers::parse::<P>(&args.peers, &config)?),
+        Command::Maelstrom => crate::maelstrom::serve::<P>(&config, args.data.as_deref())?,
+        Command::Node { name, listen, disk_lost, attached } => {
+            let peers = Peers::parse::<P>(&args.peers, &config)?;
+            let id = peers.roster.find(name).filter(|id| !id.is_client());
+            let id =
+                id.ok_or_else(|| invalid(name, format!("not a node of {}", peers.identity)))?;
+            let address = listen.unwrap_or(peers.addresses[id.index()]);
+            let mut tcp = Tcp::new(&peers, id, Some(address)).map_err(|it| invalid(address, it))?;
+            let data = args.data.as_deref().or(Some("data".as_ref()));
+            let server = Server::<P>::boot((&peers, id), &config, data, *disk_lost, &mut tcp)?;
+            signal_hook::flag::register(SIGINT, stop.clone())?;
+            signal_hook::flag::register(SIGTERM, stop.clone())?;
+            if *attached {
+                let stop = stop.clone();
+                thread::spawn(move || {
+                    let _ = io::copy(&mut io::stdin(), &mut io::sink());
+                    stop.store(true, Ordering::Relaxed);
+                });
+            }
+            println!("{name} listens on {address} (pid {})", process::id());
+            server.run(&stop)?;
+        }
+        Command::Call { operation: text, timeout } => {
+            let is_name = text.starts_with(char::is_alphabetic) && text != "null";
+            let text = if is_name { &json!(text).to_string() } else { text };
+            let operation =
+                serde_json::from_str(text).map_err(|it| invalid("the operation", it))?;
+            let timeout = Duration::from_nanos(timeout.as_nanos());
+            println!("{}", json!(Client::<P>::new(&args.peers, config)?.call(operation, timeout)?));
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Starts the nodes one by one, so that bad input gives one error, and waits for all of them.
+fn run_cluster(args: &Args, peers: &Peers) -> Result<ExitCode, Error> {
+    let ((sender, exits), mut inputs) = (mpsc::channel(), Vec::new());
+    for name in peers.roster.node_names() {
+        let mut command = process::Command::new(std::env::current_exe()?);
+        command.args(["node", &name, "--attached", "--peers", &args.peers]);
+        for (flag, path) in [("--data", &args.data), ("--config", &args.config)] {
+            command.args(path.iter().flat_map(|path| [flag.as_ref(), path.as_os_str()]));
+        }
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        inputs.push(child.stdin.take());
+        let output = io::BufReader::new(child.stdout.take().expect("the output is piped"));
+        let mut lines = io::BufRead::lines(output).map_while(Result::ok);
+        let Some(first) = lines.next() else {
+            return Ok(ExitCode::from(child.wait()?.code().unwrap_or(1) as u8));
+        };
+        println!("{first}");
+        let sender = sender.clone();
+        thread::spawn(move || {
+            lines.for_each(|line| println!("{name}: {line}"));
+            sender.send((name, child.wait()))
+        });
+    }
+    for (name, status) in exits.iter().take(inputs.len()) {
+        eprintln!("{name} has ended with {}", status?);
+    }
+    Ok(ExitCode::FAILURE)
+}
