@@ -9,7 +9,7 @@
 
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, NodeId, Time};
-use crate::base::misuse::blame_protocol;
+use crate::base::{misuse::blame_protocol, units::Span};
 use crate::config::scenario::protocol_info::PropertyInfo;
 use crate::env::disk::Disk;
 use squall_check::{History, Model};
@@ -123,6 +123,7 @@ pub(crate) struct Property<P: Protocol> {
     /// Explains why an `eventually` property never held.
     pub(crate) explain: Option<Box<ExplainFn<P>>>,
     pub(crate) is_deadline: bool,
+    pub(crate) must_stay_true: bool,
     /// If set, the property is checked only if the cluster has nodes of this kind.
     pub(crate) required_kind: Option<&'static str>,
 }
@@ -320,6 +321,33 @@ impl<P: Protocol> Properties<P> {
         self.add_property(name, about, PropertyMonitor::Eventually(Box::new(monitor)))
     }
 
+    /// Adds a property that must become true and stay true for the last quarter of the calm.
+    /// Monitors cannot see a busy node, so a false result counts only when it has lasted until
+    /// each running node was at rest once, or for a second.
+    #[must_use]
+    pub fn eventually_always(
+        mut self,
+        name: &'static str,
+        about: &'static str,
+        mut monitor: impl FnMut(&dyn World<P>, Moment) -> bool + 'static,
+    ) -> Properties<P> {
+        let (mut unseen, mut false_since) = (Vec::new(), Some(Time::ZERO));
+        self = self.eventually(name, about, move |world, moment| {
+            if monitor(world, moment) {
+                false_since = None;
+                return true;
+            }
+            let since = *false_since.get_or_insert_with(|| {
+                unseen = (0..world.size()).map(NodeId::node).collect();
+                world.time()
+            });
+            unseen.retain(|id| world.is_up(*id) && world.node(*id).is_none());
+            !unseen.is_empty() && world.time() < since + Span::secs(1)
+        });
+        self.list.last_mut().expect("a property was just added").must_stay_true = true;
+        self
+    }
+
     /// Attaches an explanation to the most recently added `eventually` property. If the property
     /// never held, `explain` is called at the end of the run and returns the reason as a clause
     /// without a full stop.
@@ -420,6 +448,7 @@ impl<P: Protocol> Properties<P> {
             monitor,
             explain: None,
             is_deadline: false,
+            must_stay_true: false,
             required_kind: None,
         });
         self

@@ -18,4 +18,5 @@ mod service;
 mod strategies;
 mod task_lifecycle;
 mod tasks;
+mod ticker;
 mod vacuity;

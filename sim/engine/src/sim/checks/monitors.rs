@@ -96,15 +96,19 @@ struct TrackedProperty {
     was_true: bool,
     /// The latest event at which an `eventually` property went from true to false.
     became_false: Option<EventId>,
+    /// For `eventually_always`, the time from which the property must be true.
+    true_from: Option<Time>,
     failed: bool,
 }
 
 impl TrackedProperty {
-    fn record_evaluation(&mut self, is_true: bool, event: EventId) {
+    fn record_evaluation(&mut self, is_true: bool, calm: bool, event: EventId, now: Time) {
         if self.was_true && !is_true {
             self.became_false = Some(event);
         }
         self.was_true = is_true;
+        let is_in_time = calm && self.true_from.is_none_or(|from| now <= from);
+        self.reached = if is_true { self.reached.or(is_in_time.then_some(event)) } else { None };
     }
 }
 
@@ -179,6 +183,7 @@ impl Core {
         &mut self,
         &PropertyInfo { name, form, .. }: &PropertyInfo,
         at_end: bool,
+        must_stay_true: bool,
     ) -> bool {
         let checks = &self.plan.checks;
         let is_selected = |list: &Option<Vec<String>>| {
@@ -197,6 +202,8 @@ impl Core {
                 reached: None,
                 was_true: false,
                 became_false: None,
+                true_from: must_stay_true
+                    .then(|| self.storm_end() + self.plan.scenario.calm / 4 * 3),
                 failed: false,
             };
             self.watch.properties.push(tracked);
@@ -278,7 +285,7 @@ impl<P: Protocol> Monitors<P> {
             let at_end =
                 matches!(property.monitor, PropertyMonitor::AtEnd(_) | PropertyMonitor::History(_));
             core.has_required_kind(property.info.name, property.required_kind)
-                && core.track_if_enabled(&property.info, at_end)
+                && core.track_if_enabled(&property.info, at_end, property.must_stay_true)
         });
         let eventually = |property: &Property<P>| property.info.form == PropertyKind::Eventually;
         let first_eventually = properties.iter().position(eventually).unwrap_or(properties.len());
@@ -502,19 +509,12 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                         Box::new((tracked.name, property_failure, property.is_deadline))
                     });
                 }
-            } else if tracked.reached.is_none() {
-                let reached = match &mut property.monitor {
-                    PropertyMonitor::Sometimes(monitor) => changed && monitor(&world, moment),
-                    PropertyMonitor::Eventually(monitor) => {
-                        let is_true = monitor(&world, moment);
-                        tracked.record_evaluation(is_true, event);
-                        is_true && calm
-                    }
-                    PropertyMonitor::Always(_)
-                    | PropertyMonitor::AtEnd(_)
-                    | PropertyMonitor::History(_) => false,
-                };
-                tracked.reached = reached.then_some(event);
+            } else if tracked.reached.is_none() || property.must_stay_true {
+                if let PropertyMonitor::Eventually(monitor) = &mut property.monitor {
+                    tracked.record_evaluation(monitor(&world, moment), calm, event, world.now);
+                } else if let PropertyMonitor::Sometimes(monitor) = &mut property.monitor {
+                    tracked.reached = (changed && monitor(&world, moment)).then_some(event);
+                }
             }
         }
         if let Some(failure) = failure {
@@ -545,10 +545,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             let moment = Moment::Rest(node.env.id);
             let watched = self.monitors.properties.iter_mut().zip(&mut self.core.watch.properties);
             for (property, tracked) in watched {
-                if let PropertyMonitor::Eventually(monitor) = &mut property.monitor
-                    && tracked.reached.is_none()
-                    && monitor(&world, moment)
-                {
+                let PropertyMonitor::Eventually(monitor) = &mut property.monitor else { continue };
+                if property.must_stay_true {
+                    tracked.record_evaluation(monitor(&world, moment), true, event, world.now);
+                } else if tracked.reached.is_none() && monitor(&world, moment) {
                     tracked.reached = Some(event);
                 }
             }
@@ -582,7 +582,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
         self.poll_eventually_properties();
         let Some(index) = self.core.fail_first_unmet_eventually_property() else { return };
-        let Property { info, explain, .. } = &self.monitors.properties[index];
+        let Property { info, explain, must_stay_true, .. } = &self.monitors.properties[index];
         let world = seen!(self, self.core.last_event);
         readable::begin_callback();
         // Monitors only observe idle nodes. If a node was never idle, that explains the failure
@@ -592,6 +592,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             None => explain.as_ref().map(|explain| explain(&world)),
         };
         let mut message = format!("the property never became true during the {calm} calm");
+        if *must_stay_true {
+            message = format!("the property was false in the last quarter of the {calm} calm");
+        }
         let mut witnesses = Vec::new();
         if let Some((reason, events)) = explanation {
             message = format!("{message}: {reason}");
@@ -600,7 +603,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if witnesses.is_empty()
             && let Some(event) = self.core.watch.properties[index].became_false
         {
-            message = format!("{message}; it has been false since {event}");
+            let verb =
+                if *must_stay_true { "last became false at" } else { "has been false since" };
+            message = format!("{message}; it {verb} {event}");
             witnesses.push(event);
         }
         let property_failure = PropertyFailure::new("never", message).with_witnesses(witnesses);

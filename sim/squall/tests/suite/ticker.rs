@@ -1,0 +1,56 @@
+//! Tests of checks and searches with two nodes that count seconds.
+
+use squall::prelude::*;
+
+struct Ticker(u64);
+
+impl Node for Ticker {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, cx: &mut Context<'_, Self>) {
+        cx.set_timer((), Span::secs(1));
+        cx.broadcast(());
+        cx.work(Span::millis(50 + u64::from(cx.id().raw())));
+    }
+
+    fn on_timer(&mut self, cx: &mut Context<'_, Self>, (): ()) {
+        self.0 += if cx.chance("skip") { 100 } else { 1 };
+        self.on_start(cx);
+    }
+
+    fn on_message(&mut self, _: &mut Context<'_, Self>, _: NodeId, (): ()) {}
+}
+
+impl Protocol for Ticker {
+    type Config = ();
+    type Node = Ticker;
+    type Model = NoClients;
+    const NAME: &'static str = "ticker";
+    const CHANCES: &'static [&'static str] = &["skip"];
+
+    fn node((): &(), _: Boot) -> Ticker {
+        Ticker(0)
+    }
+
+    fn properties((): &()) -> Properties<Self> {
+        let ticks = |world: &dyn World<Self>| world.node(NodeId::node(1)).map(|node| node.0);
+        Properties::<Self>::none()
+            .eventually_always("not-9", "", move |it, _| ticks(it).is_some_and(|ticks| ticks != 9))
+            .eventually("no-skip", "", move |it, _| ticks(it).is_some_and(|ticks| ticks < 100))
+            .eventually("on-time", "", move |it, _| ticks(it) >= Some(3))
+    }
+}
+
+fn ticker(duration: &str, calm: &str) -> squall::Check {
+    let text =
+        format!("scenario = {{ duration = '{duration}', calm = '{calm}' }}\ncluster.nodes = 2");
+    squall::check::<Ticker>().scenario(&text).set("budget={down=0,wiped=0}").seed(0)
+}
+
+#[test]
+fn eventually_always_ignores_only_early_lapses_and_busy_nodes() {
+    ticker("9500ms", "8s").finds("not-9");
+    ticker("11s", "8s").finds("not-9");
+    ticker("13s", "8s").holds();
+}
