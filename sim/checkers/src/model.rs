@@ -91,6 +91,9 @@ pub trait Model: 'static {
     /// This is required to check consistency models weaker than sequential consistency.
     const HOLDS_VALUES: bool = false;
 
+    /// Whether [`Model::growth`] describes a set or a counter, whose convergence can be checked.
+    const ACCUMULATES: bool = false;
+
     /// The order in which values are removed, if the model is a container. Values must be
     /// independent of each other: a valid history must remain valid when all operations on one
     /// value are deleted.

@@ -122,6 +122,7 @@ impl Model for Counter {
     type Operation = CounterOp;
     type Answer = CounterAnswer;
     type State = i64;
+    const ACCUMULATES: bool = true;
 
     fn initial() -> i64 {
         0

@@ -187,6 +187,7 @@ impl Model for GrowingSet {
     type Operation = GrowingSetOp;
     type Answer = GrowingSetAnswer;
     type State = BTreeSet<u64>;
+    const ACCUMULATES: bool = true;
 
     fn initial() -> BTreeSet<u64> {
         BTreeSet::new()

@@ -87,7 +87,7 @@ impl Consistency {
 
     /// Returns true if a data model with the given capabilities can be checked against this
     /// consistency model.
-    pub(crate) const fn is_applicable(self, holds_values: bool, has_reads: bool) -> bool {
+    pub(crate) const fn is_applicable(self, holds_values: bool, can_converge: bool) -> bool {
         match self {
             Consistency::Linearizable | Consistency::Sequential | Consistency::None => true,
             Consistency::Causal
@@ -96,7 +96,7 @@ impl Consistency {
             | Consistency::MonotonicReads
             | Consistency::MonotonicWrites
             | Consistency::WritesFollowReads => holds_values,
-            Consistency::Convergent => holds_values && has_reads,
+            Consistency::Convergent => can_converge,
         }
     }
 

@@ -466,6 +466,7 @@ pub(super) mod tests {
             operations: <NoClients as squall_check::Generate>::KINDS,
             reads: &[],
             holds_values: false,
+            accumulates: false,
             transactions: false,
             final_reads: false,
             readiness: false,

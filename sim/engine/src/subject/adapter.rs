@@ -167,6 +167,7 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
             (info.model, info.operations) = ("config.operations", kinds);
         }
         crate::config::scenario::validate(document, &scenario, &info)?;
+        super::validate::check_default_consistency::<P>(document, &scenario, info.model)?;
         if !matches!(P::LINKS, Links::Stream) {
             check_connectionless(document, &scenario)?;
         } else if P::PROCESSES.is_some() {
@@ -347,9 +348,10 @@ fn supported_consistency_models(declared: &ProtocolConstants) -> Vec<Consistency
     if own == Consistency::None {
         return vec![own];
     }
-    let (values, reads) = (declared.holds_values, !declared.reads.is_empty());
+    let values = declared.holds_values;
+    let converges = (values || declared.accumulates) && !declared.reads.is_empty();
     let others = Consistency::ALL.into_iter().chain([Consistency::None]);
-    let others = others.filter(|model| *model != own && model.is_applicable(values, reads));
+    let others = others.filter(|model| *model != own && model.is_applicable(values, converges));
     std::iter::once(own).chain(others).collect()
 }
 

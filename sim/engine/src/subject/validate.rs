@@ -12,7 +12,7 @@ use crate::config::scenario::tree::{PathSegment, steps};
 use crate::config::scenario::{Document, ScenarioError, ranges};
 use serde::Deserialize;
 use serde_json::Value;
-use squall_check::Model;
+use squall_check::{Access, Generate, Model, OperationSource};
 
 /// Checks that the protocol's configuration contains every key that is declared as shrinkable.
 pub(super) fn check_shrinkable(
@@ -69,6 +69,28 @@ pub(super) fn reject_message_kinds(
     };
     let message = "`message` selects a kind of message, but the packets of real programs have none";
     Err(document.key_error(&steps!["faults", index, "message"], message))
+}
+
+/// Rejects a `CONSISTENCY` whose checker could not interpret any operation. This tries the model's
+/// hooks, because a model may implement them without setting `HOLDS_VALUES` or `ACCUMULATES`.
+pub(super) fn check_default_consistency<P: Protocol>(
+    document: &Document,
+    scenario: &Scenario,
+    model: &str,
+) -> Result<(), ScenarioError> {
+    let level = scenario.checks.consistency.unwrap_or(P::CONSISTENCY);
+    let is_supported = |kind| {
+        let source = &mut OperationSource { word: &mut || 0, client: 1, index: 1, keys: 1 };
+        let operation = P::Model::generate(kind, source);
+        let values = P::Model::access(&operation, None) != Access::Opaque;
+        level.is_applicable(values, values || P::Model::growth(&operation, None).is_some())
+    };
+    let is_exempt = P::Model::HOLDS_VALUES || scenario.cluster.clients == 0;
+    if level.is_applicable(is_exempt, is_exempt) || (0..P::Model::KINDS.len()).any(is_supported) {
+        return Ok(());
+    }
+    let message = format!("the model `{model}` does not support `{}`", level.name());
+    Err(document.error(&steps!["checks"], message + "; change it or `Protocol::CONSISTENCY`"))
 }
 
 /// Returns the JSON schema of a protocol's configuration, if the protocol enforces its ranges.

@@ -271,6 +271,7 @@ pub(crate) struct ProtocolConstants {
     /// The values of [`Model::HOLDS_VALUES`] and [`Model::TRANSACTIONS`].
     pub(crate) holds_values: bool,
     pub(crate) transactions: bool,
+    pub(crate) accumulates: bool,
     /// Whether the protocol supports `checks.final_reads`, `wait_for_ready` and `recovers_within`,
     /// respectively.
     pub(crate) final_reads: bool,
@@ -298,6 +299,7 @@ impl ProtocolConstants {
             reads: P::Model::READS,
             holds_values: P::Model::HOLDS_VALUES,
             transactions: P::Model::TRANSACTIONS,
+            accumulates: P::Model::ACCUMULATES,
             final_reads: P::Model::FINAL_READS,
             readiness: P::PROCESSES.is_some(),
             recovery: matches!(P::PROCESSES, Some(Processes { probes: Some(_), .. })),
