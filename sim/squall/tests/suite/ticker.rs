@@ -54,3 +54,13 @@ fn eventually_always_ignores_only_early_lapses_and_busy_nodes() {
     ticker("11s", "8s").finds("not-9");
     ticker("13s", "8s").holds();
 }
+
+#[test]
+fn fault_points_and_late_timers_are_deviations_on_request() {
+    for property in ["no-skip", "on-time"] {
+        let check = ticker("3200ms", "500ms").set(&format!("checks.eventually=['{property}']"));
+        let covered = check.clone().exhaustive(1).holds().describe(true);
+        assert!(covered.concat().contains("not varied: cx.chance, late timers, cx.random"));
+        check.exhaustive(1).node_deviations().finds(property);
+    }
+}
