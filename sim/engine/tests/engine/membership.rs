@@ -76,7 +76,7 @@ fn operator_boots_new_node_and_follows_redirect() {
            fault { name = "then", after = "grow", for = "1ms", nodes = "n1", pause = {} }
            fault { name = "again", at = "30ms", membership = { add = "spare" } }"#,
         expect![[r#"
-            10 + membership n4 ("grow")
+            10 + membership n4: add ("grow")
             10 operator asks n1 to add n4
             10 n4 starts peers [n1, n2, n3] founder false
             11 n1 gets Add(n4) from c1
@@ -105,7 +105,7 @@ fn operator_retries_other_nodes_until_fault_ends() {
            fault { name = "cut", at = "0s", for = "40ms", partition = "halves" }"#,
         expect![[r#"
             0 + partition n1 | n2 ("cut")
-            10 + membership n1 ("shrink")
+            10 + membership n1: remove ("shrink")
             10 operator asks n1 to remove n1
             11 n1 gets Remove(n1) from c1
             12 c1 gets Refused(Remove(n1)) from n1
@@ -129,9 +129,9 @@ fn membership_changes_are_requested_sequentially() {
            fault { name = "shrink", at = "11ms",
            + membership = { remove = "random 1", stop = true } }"#,
         expect![[r#"
-            10 + membership n4, n5 ("grow")
+            10 + membership n4, n5: add ("grow")
             10 operator asks n1 to add n4
-            11 + membership n3 ("shrink")
+            11 + membership n3: remove ("shrink")
             11 n1 gets Add(n4) from c1
             14 n1 sends Done to operator
             15 c1 gets Done(Add(n4)) from n1
@@ -163,13 +163,13 @@ fn removed_node_rejoins_with_its_old_disk() {
         expect![[r#"
             5 + crash n2 ("die")
             5 n2 crashes
-            10 + membership n2 ("shrink")
+            10 + membership n2: remove ("shrink")
             10 operator asks n1 to remove n2
             11 n1 gets Remove(n2) from c1
             12 c1 gets Done(Remove(n2)) from n1
             12 - membership ends: n2 ("shrink")
             105 - crash ends: n2 ("die")
-            200 + membership n2 ("grow")
+            200 + membership n2: add ("grow")
             200 operator asks n1 to add n2
             200 n2 restarts none · peers [n1] founder false
             201 n1 gets Add(n2) from c1
@@ -189,13 +189,13 @@ fn cluster_size_stays_within_bounds() {
            fault { name = "c", at = "20ms", membership = { add = "n3", most = 3 } }
            fault { name = "d", at = "20ms", membership = { add = "spare", most = 3 } }"#,
         expect![[r#"
-            10 + membership n3 ("a")
+            10 + membership n3: remove ("a")
             10 operator asks n1 to remove n3
             10 / membership skipped: the cluster is at its minimum or maximum size ("b")
             11 n1 gets Remove(n3) from c1
             12 c1 gets Done(Remove(n3)) from n1
             12 - membership ends: n3 ("a")
-            20 + membership n3 ("c")
+            20 + membership n3: add ("c")
             20 operator asks n1 to add n3
             20 / membership skipped: the cluster is at its minimum or maximum size ("d")
             21 n1 gets Add(n3) from c1
@@ -212,9 +212,9 @@ fn pending_membership_changes_are_cancelled_when_fault_phase_ends() {
            fault { name = "grow", at = "95ms", membership = { remove = "random 1" } }
            fault { name = "more", at = "96ms", membership = { remove = "n1" } }"#,
         expect![[r#"
-            95 + membership n1 ("grow")
+            95 + membership n1: remove ("grow")
             95 operator asks n1 to remove n1
-            96 + membership n1 ("more")
+            96 + membership n1: remove ("more")
             96 n1 gets Remove(n1) from c1
             100 calm
             100 - membership ends: n1 ("grow")

@@ -154,7 +154,10 @@ impl Size {
                 format_count(after, noun)
             );
         }
-        let [before, after] = [original, self].map(|size| Span::nanos(size.simulated_ns));
+        // Rounds to the largest power of 1,000 that keeps the two times apart, up to milliseconds.
+        let unit = 1000_u64
+            .pow(original.simulated_ns.abs_diff(self.simulated_ns).max(1).ilog(1000).min(2));
+        let [before, after] = [original, self].map(|it| Span::nanos(it.simulated_ns / unit * unit));
         format!("shrunk from {before} to {after} of simulated time")
     }
 }

@@ -59,8 +59,8 @@ impl Recheck {
     #[must_use]
     pub fn describe_passes(&self) -> String {
         let Recheck { runs, passed, .. } = self;
-        let others =
-            if passed < runs { " (the others fail differently or test nothing)" } else { "" };
+        let why = " (the others skip a fault, message or operation of the repro, or end otherwise)";
+        let others = if passed < runs { why } else { "" };
         format!("{passed} of {runs} variants pass{others}, and none has the recorded failure")
     }
 }

@@ -180,6 +180,12 @@ impl<'a> Session<'a> {
         if panes.is_outline && (is_query || view.keep.is_some()) {
             view.story = false;
         }
+        let can_run = self.runner.is_some() || (self.worker.is_some() && self.origin.is_some());
+        let OpenRun { view, recording, .. } = &mut self.runs[self.current];
+        if !can_run && view.input.take_if(|it| matches!(it.0, Prompt::WhatIf)).is_some() {
+            view.remark =
+                Some(format_no_runner_message(recording, self.command.as_deref(), view.cursor));
+        }
         if let Some(action) = deferred {
             self.perform_deferred(action);
         }

@@ -279,8 +279,11 @@ fn find_violation(report: &Report) -> Option<&Violation> {
 
 /// Formats the size of a run, such as `13 events, 1 fault and 2 operations`.
 fn size_summary(size: &Size, plan: &Plan) -> String {
-    let (events, faults) =
-        (format_count(size.events, "event"), format_count(size.all_faults(plan), "fault"));
+    let (events, mut faults) =
+        (format_count(size.events, "event"), format_count(size.faults, "fault"));
+    if let count @ 1.. = size.all_faults(plan) - size.faults {
+        faults += &format!(", {}", format_count(count, "disturbed message"));
+    }
     format!("{events}, {faults} and {}", format_count(size.operations, "operation"))
 }
 

@@ -4,7 +4,7 @@ use super::failure::Failure;
 use super::{Check, diagnostics, environment, runs, verdict};
 use squall_engine::subject::Subject;
 use squall_explore::FinishedRun;
-use squall_explore::repro::StoredRepro;
+use squall_explore::repro::{StoredRepro, planner_from_origin};
 use squall_explore::repro_test::ReproTest;
 use squall_explore::verify::{FailedRun, Verdict, verify};
 use std::path::{Path, PathBuf};
@@ -63,7 +63,8 @@ impl Check {
     /// repro no longer occurs, unless you add `.allow("stale-repro")`.
     ///
     /// The file determines the whole run, so the test fails if it also sets a scenario, a name,
-    /// settings, seeds or a regressions directory. `SQUALL_SEED` and `SQUALL_SEEDS` are ignored.
+    /// seeds, a regressions directory or a setting outside `config`.
+    /// `SQUALL_SEED` and `SQUALL_SEEDS` are ignored.
     pub fn repro(mut self, path: impl Into<PathBuf>) -> Check {
         self.repros.push(path.into());
         self
@@ -107,7 +108,10 @@ impl Check {
         let calls = [
             ("a second `.repro`", self.repros.len() > 1),
             ("`.scenario`", self.source.is_some()),
-            ("`.set`", !self.settings.is_empty()),
+            (
+                "`.set`, except for `config`",
+                self.settings.iter().any(|it| !it.starts_with("config.")),
+            ),
             ("`.seeds` and `.seed`", !self.seeds.is_empty()),
             ("`.strategy`", self.strategy.is_some()),
             ("`.named`", self.name.is_some()),
@@ -123,7 +127,22 @@ impl Check {
             return Err(Failure::from_message(message));
         }
         let file = ReproFile::read(&environment::manifest_dir().join(path), &name)?;
-        file.validate(self.subject).map(Some)
+        let mut stored = file.validate(self.subject)?;
+        for setting in &self.settings {
+            let repro = &mut stored.repro;
+            repro.origin.sets.push(setting.clone());
+            let key = setting.split('=').next().unwrap_or_default().trim();
+            repro.plan.varied.retain(|(varied, _)| varied != key);
+            let path = key["config".len()..].replace('.', "/");
+            let plan =
+                planner_from_origin(self.subject, &repro.origin).and_then(|it| it.plan(0).ok());
+            let new = plan.and_then(|plan| plan.config.pointer(&path).cloned());
+            let Some((old, new)) = repro.plan.config.pointer_mut(&path).zip(new) else {
+                return Err(Failure::from_message(format!("{name}: cannot set `{setting}`")));
+            };
+            *old = new;
+        }
+        Ok(Some(stored))
     }
 }
 

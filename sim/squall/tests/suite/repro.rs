@@ -43,6 +43,8 @@ fn repro_fails_until_the_bug_is_fixed() {
 fn verify_accepts_only_real_fixes() {
     let path = record_repro(|text| text);
     repro_check::<FIXED>(&path).verify();
+    repro_check::<FORGETS>(&path).set("config.needs_level=1").verify();
+    repro_check::<FORGETS>(&path).set("config.level=1").finds("linearizable");
     let mut unmeasured = StoredRepro::parse(&fs::read_to_string(&path).unwrap()).unwrap();
     unmeasured.variants = None;
     let old = path.replace(".json", "-old.json");

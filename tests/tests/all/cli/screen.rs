@@ -81,8 +81,7 @@ moments! {
     hidden_lanes: "office/storm --seed 4 --set cluster.nodes=12", ":38<Enter>", (60, 16), PLAIN;
     narrow_with_a_panel: "office/bugs/stale --seed 4", "3", (60, 16), PLAIN;
     one_lane_per_node_kind: "office/storm --seed 4", "]o", SMALL, PLAIN;
-    what_if_menu: "office/bugs/stale --seed 4", "hB", SMALL, PLAIN;
-    what_if_needs_protocol_code: "office/bugs/stale --seed 4", "hBd", WIDE, PLAIN;
+    what_if_needs_protocol_code: "office/bugs/stale --seed 4", "hB", WIDE, PLAIN;
     shows_pending_count: "office/bugs/stale --seed 4", "12", SMALL, PLAIN;
     too_small: "office/bugs/stale --seed 4", "", (58, 14), PLAIN;
 }
@@ -106,6 +105,7 @@ macro_rules! with_code {
 
 with_code! {
     story_shows_required_steps: "bugs/stale --seed 4 --keys s";
+    what_if_menu: "bugs/stale --seed 4 --size 80x24 --keys hB";
     what_if_drops_message: "bugs/stale --seed 4 --keys hBd";
     what_if_delays_message: "bugs/stale --seed 4 --size 80x24 --keys hBl<Enter>";
     story_after_dropped_message: "bugs/stale --seed 4 --size 80x24 --keys hBdvs";

@@ -49,6 +49,9 @@ pub fn generate_faults(scenario: &Scenario, roster: &Roster, seed: u64) -> Vec<F
     };
     // A group is empty if all of its nodes are spared.
     faults.retain(|fault| fault.nodes.as_ref().is_none_or(|it| !it.selectors().is_empty()));
+    if let Some(retry) = chaos.spec().membership_retry {
+        faults.iter_mut().flat_map(|it| &mut it.membership).for_each(|it| it.retry = retry);
+    }
     if chaos.spec().revision == Some(0) {
         for fault in faults.iter_mut().filter(|fault| fault.has_revisions()) {
             fault.edit(&mut |spec| spec.revision = Some(0));

@@ -124,6 +124,10 @@ impl FaultBehaviour for Membership {
         self.targets().flat_map(Target::selectors).collect()
     }
 
+    fn magnitude(&self) -> Option<String> {
+        Some(if self.add.is_some() { "add" } else { "remove" }.to_string())
+    }
+
     fn accepts_spares(&self) -> bool {
         self.add.is_some()
     }
@@ -292,7 +296,7 @@ mod tests {
             membership = { remove = 'n2' }",
         );
         expect![[r#"
-            1s: membership n2
+            1s: membership n2: remove
             1s: the operator asks n1: Remove(n2)
             1500ms: the operator asks n2: Remove(n2)
             2s: the operator asks n3: Remove(n2)
@@ -318,11 +322,11 @@ mod tests {
             membership = { remove = 'n2', least = 2 }",
         );
         expect![[r#"
-            1s: membership n2
+            1s: membership n2: remove
             1s: the operator asks n1: Remove(n2)
             1100ms: membership ends: n2
             2s: membership skipped: the cluster is at its minimum or maximum size
-            3s: membership n2
+            3s: membership n2: remove
             3s: the operator asks n1: Remove(n2)
             3100ms: membership ends: n2
         "#]]
@@ -343,7 +347,7 @@ mod tests {
             revision = 0
             membership = { remove = 'n3', least = 2 }",
         );
-        assert!(transcript.contains("2s: membership n3\n"), "{transcript}");
+        assert!(transcript.contains("2s: membership n3: remove\n"), "{transcript}");
     }
 
     #[test]

@@ -235,6 +235,8 @@ chaos_kinds! {
         /// The `revision` of the generated faults. 0 selects the defaults of the first releases.
         /// Default: 1.
         revision: u32,
+        /// The `retry` of the generated membership changes. Default: 500ms.
+        membership_retry: Span,
     }
     added kinds {
         /// Single connections that are reset, dropped or cut.

@@ -21,7 +21,7 @@ use squall_check::txn::{
     Anomaly, Assumptions, Level, LevelVerdict, Transactions, check_level, describe_ambiguity,
     from_history,
 };
-use squall_check::{Budget, Evidence, HistoryPoint, Model, Verdict};
+use squall_check::{Access, Budget, Evidence, HistoryPoint, Model, Operation, Verdict};
 use std::cell::RefCell;
 
 /// Maximum number of conflicting operations to report as witnesses.
@@ -45,6 +45,13 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.core.warn_of_unconfirmed_writes(&writes, self.storm.injections());
         }
         let undecided = self.core.record_consistency_verdict(consistency, verdict, budget);
+        if let Some(violation) = &mut self.core.violation
+            && violation.property == consistency.name()
+            && let Some(text) =
+                self.operations.history.operations.iter().find_map(bad_swap::<P::Model>)
+        {
+            violation.sentence = text;
+        }
         let undecided = match self.core.violation {
             None => undecided.or(self
                 .check_history_properties()
@@ -218,6 +225,20 @@ impl Core {
     fn call_at(&self, index: usize) -> &CallRecord {
         &self.clients.calls()[index]
     }
+}
+
+/// Describes a compare-and-set whose answer is neither success nor failure. The checkers take that
+/// for a failure, and would blame a later read of the new value.
+fn bad_swap<M: Model>(call: &Operation<M::Operation, M::Answer>) -> Option<String> {
+    let (cas, answer, at) = (&call.operation, call.answer()?, EventId(call.invoked));
+    let (Access::Swap { .. }, Access::Look) = (M::access(cas, None), M::access(cas, Some(answer)))
+    else {
+        return None;
+    };
+    // A failure is valid in one of these states.
+    let states = [M::initial(), M::step(&M::initial(), cas, None)?];
+    let is_valid = M::read_only(cas, answer) || states.iter().any(|it| M::allows(it, cas, answer));
+    (!is_valid).then(|| format!("`{cas}` ({at}) got `{answer:?}`, not whether it swapped."))
 }
 
 /// Returns an anomaly's description, ending in exactly one full stop.

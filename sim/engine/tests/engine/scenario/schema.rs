@@ -172,7 +172,7 @@ fn every_common_fault_key_is_documented() {
 /// The expected list of tables and their keys.
 const TABLES: Expect = expect![[r#"
     budget: at_least cut down spare wiped
-    chaos: address chance clock clog connection crash damage degrade disk dns exhaust hold lag membership partition pause restart revision slow stall swarm wipe
+    chaos: address chance clock clog connection crash damage degrade disk dns exhaust hold lag membership membership_retry partition pause restart revision slow stall swarm wipe
     chaos.address: dns_delay down every unreachable whom
     chaos.chance: enabled every for points taken
     chaos.clock: drift every for jump offset strobe

@@ -25,6 +25,10 @@ impl Validator<'_> {
             let message = format!("`revision` must be at most {}", revision::CURRENT);
             return self.value_error(&steps!["chaos", "revision"], message);
         }
+        if self.scenario.chaos.spec().membership_retry.is_some_and(|it| it.as_nanos() == 0) {
+            return self
+                .value_error(&steps!["chaos", "membership_retry"], "must be longer than 0s");
+        }
         for (index, fault) in self.faults.iter().enumerate() {
             self.validate_target_keys(index, fault)?;
             self.validate_fault_name(index, fault)?;
