@@ -185,7 +185,9 @@ impl Coverage {
         for fault in &plan.faults {
             self.add_fault(fault, !outcome.unfired.contains(&fault.name));
             let spec = fault.spec();
-            if let Some(until) = &spec.until {
+            if let Some(until) = &spec.until
+                && !is_generated_chaos_fault(&fault.name)
+            {
                 let name = spec.until_name();
                 let fired = !outcome.unfired.contains(&name);
                 self.triggers.entry(name).or_default().record_run(fired, until.required);

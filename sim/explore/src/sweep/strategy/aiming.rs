@@ -82,6 +82,41 @@ pub(super) fn aim(
     }
 }
 
+/// Replaces the chaos by a membership change at each election, and a partition that leaves the new
+/// leader with at most one peer. The operator soon gives up, so the next change follows an
+/// unfinished one. Spares reach both sides, so this needs a plan whose chaos has a `bridge`.
+pub(super) fn aim_membership(plan: &mut Plan, role: &str, roster: &Roster, stream: &mut Stream) {
+    let chaos = || plan.faults.iter().filter(|it| is_chaos(it));
+    let is_bridge = |groups: &[Vec<String>]| groups.get(1).is_some_and(|side| side.len() > 1);
+    let bridge = chaos().find(|it| it.partition.iter().any(|it| is_bridge(&it.groups))).cloned();
+    let changes: Vec<Fault> = chaos().filter(|it| it.membership.is_some()).cloned().collect();
+    let (Some(bridge), [_, ..], []) = (bridge, &changes[..], &plan.budget.spared_kinds()[..])
+    else {
+        return;
+    };
+    plan.faults.retain(|it| !is_chaos(it));
+    let spares = roster.node_names().split_off(roster.initial_member_count() as usize);
+    let elected = Trigger { role: Some(role.to_string()), changed: true, ..Trigger::default() };
+    let hop = plan.network.latency.upper_bound().clamp(Span::millis(1), Span::millis(20));
+    // The first change may finish before its partition, which varies the size of the cluster.
+    let mut delay = (stream.below(2) == 0).then_some(SpanRange::exactly(hop * 20));
+    for nth in 1..=8 {
+        let when = Some(Trigger { nth: Some(nth), ..elected.clone() });
+        let mut change = changes[stream.below(changes.len() as u64) as usize].clone();
+        change.lasts = Some(SpanRange::exactly(hop * 12));
+        change.membership.iter_mut().for_each(|it| it.retry = hop);
+        let near = &[TRIGGER_NODE, "random 1"].map(String::from)[..=stream.below(2) as usize];
+        let groups = [near, &["others".into()]].map(|side| [side, &spares].concat());
+        let mut cut = Fault { delay: delay.take(), ..bridge.clone() };
+        cut.partition.iter_mut().for_each(|it| it.groups = groups.to_vec());
+        cut.edit(&mut |spec| spec.until = Some(elected.clone()));
+        for fault in [change, cut] {
+            let name = unused_name(plan, fault.kind().name());
+            plan.faults.push(Fault { name, at: None, when: when.clone(), ..fault });
+        }
+    }
+}
+
 /// Returns the usable faults of one random kind, in random order.
 pub(super) fn choose_templates<'a>(
     plan: &'a Plan,

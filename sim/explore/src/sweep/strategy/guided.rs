@@ -5,7 +5,7 @@
 //! in run order.
 
 use super::ablation::{Feature, disabled_feature};
-use super::aiming::aim;
+use super::aiming::{aim, aim_membership};
 use super::intensity::{Density, choose, depends_on_fault_rate, plan_with_density};
 use super::moments::Moments;
 use super::open_settings::vary_open_settings;
@@ -16,7 +16,7 @@ use crate::FinishedRun;
 use crate::exec::threads::lock;
 use crate::sweep::Variant;
 use squall_engine::plan::Plan;
-use squall_engine::scenario::protocol_info::PropertyKind;
+use squall_engine::scenario::protocol_info::{LEADER_ROLES, PropertyKind};
 use squall_engine::scenario::{ProtocolInfo, Roster, ScenarioError};
 use squall_engine::sim::{ChoicePoint, Progress};
 use squall_engine::sorted::{VecMap, VecSet};
@@ -118,6 +118,15 @@ impl Knowledge {
             && replace_by_even_stalls(subject, &mut plan, &spare, &roster, stream)
         {
             return Ok(plan);
+        }
+        // A stream of its own leaves the plans of all other seeds unchanged.
+        let own = &mut Stream::named(seed, StreamKind::Chaos, "guided membership");
+        let leader = self.facts.roles.iter().find(|role| LEADER_ROLES.contains(role));
+        if let Some(role) = leader
+            && density == Density::High
+            && own.below(3) != 0
+        {
+            aim_membership(&mut plan, role, &roster, own);
         }
         match aiming {
             Aiming::Moments(count) => {
