@@ -22,15 +22,26 @@ impl Node for Ticker {
     fn on_message(&mut self, _: &mut Context<'_, Self>, _: NodeId, (): ()) {}
 }
 
-impl Protocol for Ticker {
+struct Ticking<M>(M);
+
+impl<M: squall::engine::protocol::Service> Protocol for Ticking<M> {
     type Config = ();
     type Node = Ticker;
-    type Model = NoClients;
+    type Model = M;
     const NAME: &'static str = "ticker";
+    const CONSISTENCY: Consistency = Consistency::Convergent;
     const CHANCES: &'static [&'static str] = &["skip"];
 
     fn node((): &(), _: Boot) -> Ticker {
         Ticker(0)
+    }
+
+    fn ask(_: Request<M>, cluster: &Cluster<'_>) -> (NodeId, ()) {
+        (cluster.any(), ())
+    }
+
+    fn answer((): ()) -> Option<Reply<M>> {
+        None
     }
 
     fn properties((): &()) -> Properties<Self> {
@@ -45,7 +56,14 @@ impl Protocol for Ticker {
 fn ticker(duration: &str, calm: &str) -> squall::Check {
     let text =
         format!("scenario = {{ duration = '{duration}', calm = '{calm}' }}\ncluster.nodes = 2");
-    squall::check::<Ticker>().scenario(&text).set("budget={down=0,wiped=0}").seed(0)
+    squall::check::<Ticking<NoClients>>().scenario(&text).set("budget={down=0,wiped=0}").seed(0)
+}
+
+#[test]
+#[should_panic(expected = "the model `Set` does not support `convergent`")]
+fn level_that_the_model_lacks_is_refused() {
+    let check = squall::check::<Ticking<squall::models::Set>>().seed(0);
+    check.scenario("[cluster]\nnodes = 2\nclients = 1").holds();
 }
 
 #[test]
