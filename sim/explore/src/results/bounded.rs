@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 use squall_check::markup::{format_count, format_number};
 use std::collections::BTreeMap;
 
+const NEVER_VARIED: &str = "cx.random, task order, clocks, disk faults, one-way cuts";
+
 /// The runs that a bounded exhaustive search tried, and those that it left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,6 +32,9 @@ pub struct BoundedCoverage {
     /// The crash points, if crashes were the only deviations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crashes: Option<CrashCoverage>,
+    /// Whether fault points and late timers were requested as deviations.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub node_deviations: bool,
 }
 
 impl BoundedCoverage {
@@ -126,8 +131,10 @@ impl BoundedCoverage {
         for (reason, count) in &self.excluded {
             lines.push(format!("[budget] excluded {}: {reason}", format_count(*count, "run")));
         }
-        let fixed = "cx.chance, cx.random, timers, task order, clocks, disk faults, one-way cuts";
-        lines.extend(self.crashes.is_none().then(|| format!("not varied: {fixed}")));
+        if self.crashes.is_none() {
+            let optional = if self.node_deviations { "" } else { "cx.chance, late timers, " };
+            lines.push(format!("not varied: {optional}{NEVER_VARIED}"));
+        }
         lines
     }
 }

@@ -5,7 +5,7 @@ use super::once::SingleRun;
 use super::search::{Host, check_vacuity};
 use super::{Check, runs};
 use squall_explore::BoundedCoverage;
-use squall_explore::sweep::sweep_exhaustively;
+use squall_explore::sweep::{ExhaustiveOptions, search_exhaustively};
 
 impl Check {
     /// Tests every run that differs from the run of a seed by at most `bound` deviations: dropped,
@@ -22,7 +22,7 @@ impl Check {
     /// assert!(covered.runs[1] > 0);
     /// ```
     pub fn exhaustive(self, bound: u32) -> ExhaustiveCheck {
-        ExhaustiveCheck { check: self, bound }
+        ExhaustiveCheck { check: self, options: ExhaustiveOptions::new(bound) }
     }
 }
 
@@ -32,10 +32,16 @@ impl Check {
 #[must_use = "nothing runs before `holds` or `finds`"]
 pub struct ExhaustiveCheck {
     check: Check,
-    bound: u32,
+    options: ExhaustiveOptions,
 }
 
 impl ExhaustiveCheck {
+    /// Also takes a true `cx.chance` and a late timer as deviations.
+    pub fn node_deviations(mut self) -> ExhaustiveCheck {
+        self.options.node_deviations = true;
+        self
+    }
+
     /// Asserts that every run passes, and returns what was covered.
     ///
     /// # Panics
@@ -63,7 +69,7 @@ impl ExhaustiveCheck {
     }
 
     fn search(self, property: Option<&str>) -> Result<BoundedCoverage, Failure> {
-        let ExhaustiveCheck { mut check, bound } = self;
+        let ExhaustiveCheck { mut check, options } = self;
         if let Some(single) = SingleRun::from_environment()? {
             return single.assert(&check, property).map(|_| BoundedCoverage::default());
         }
@@ -86,7 +92,7 @@ impl ExhaustiveCheck {
         let name = prepared.scenario_name().to_string();
         let (sweep, host) = (check.build_sweep(&prepared, 0..=0)?, Host::new(&prepared, property));
         let seeds = prepared.seeds.iter().copied();
-        let progress = sweep_exhaustively(&sweep, seeds, bound, &host, &mut |_| {})
+        let (progress, _) = search_exhaustively(&sweep, seeds, &options, &host, &mut |_| {})
             .map_err(|error| Failure::from_message(error.to_string()))?;
         host.result()?;
         let tally = &progress.tallies[0];

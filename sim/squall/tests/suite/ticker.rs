@@ -1,4 +1,4 @@
-//! Tests of checks with two nodes that count seconds.
+//! Tests of checks and searches with two nodes that count seconds.
 
 use squall::prelude::*;
 
@@ -10,11 +10,12 @@ impl Node for Ticker {
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
         cx.set_timer((), Span::secs(1));
+        cx.broadcast(());
         cx.work(Span::millis(50 + u64::from(cx.id().raw())));
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, (): ()) {
-        self.0 += 1;
+        self.0 += if cx.chance("skip") { 100 } else { 1 };
         self.on_start(cx);
     }
 
@@ -29,6 +30,7 @@ impl<M: squall::engine::protocol::Service> Protocol for Ticking<M> {
     type Model = M;
     const NAME: &'static str = "ticker";
     const CONSISTENCY: Consistency = Consistency::Convergent;
+    const CHANCES: &'static [&'static str] = &["skip"];
 
     fn node((): &(), _: Boot) -> Ticker {
         Ticker(0)
@@ -46,13 +48,15 @@ impl<M: squall::engine::protocol::Service> Protocol for Ticking<M> {
         let ticks = |world: &dyn World<Self>| world.node(NodeId::node(1)).map(|node| node.0);
         Properties::<Self>::none()
             .eventually_always("not-9", "", move |it, _| ticks(it).is_some_and(|ticks| ticks != 9))
+            .eventually("no-skip", "", move |it, _| ticks(it).is_some_and(|ticks| ticks < 100))
+            .eventually("on-time", "", move |it, _| ticks(it) >= Some(3))
     }
 }
 
 fn ticker(duration: &str, calm: &str) -> squall::Check {
     let text =
         format!("scenario = {{ duration = '{duration}', calm = '{calm}' }}\ncluster.nodes = 2");
-    squall::check::<Ticking<NoClients>>().scenario(&text).seed(0)
+    squall::check::<Ticking<NoClients>>().scenario(&text).set("budget={down=0,wiped=0}").seed(0)
 }
 
 #[test]
@@ -67,4 +71,14 @@ fn eventually_always_ignores_only_early_lapses_and_busy_nodes() {
     ticker("9500ms", "8s").finds("not-9");
     ticker("11s", "8s").finds("not-9");
     ticker("13s", "8s").holds();
+}
+
+#[test]
+fn fault_points_and_late_timers_are_deviations_on_request() {
+    for property in ["no-skip", "on-time"] {
+        let check = ticker("3200ms", "500ms").set(&format!("checks.eventually=['{property}']"));
+        let covered = check.clone().exhaustive(1).holds().describe(true);
+        assert!(covered.concat().contains("not varied: cx.chance, late timers, cx.random"));
+        check.exhaustive(1).node_deviations().finds(property);
+    }
 }

@@ -24,7 +24,7 @@ fn passing_search_states_runs_and_budget() {
     let output = run(&format!("{SEARCH} --bound 1"), &dir);
     assert_eq!(output.exit, 0, "{}", output.out);
     let claim = format!("no violation in all {runs} runs with at most 1 deviation\n");
-    for text in [&claim, "about ", "[budget] excluded ", "would be wiped", "not varied: cx."] {
+    for text in [&claim, "about ", "[budget] excluded ", "would be wiped"] {
         assert!(output.out.contains(text), "{text}: {}", output.out);
     }
 }

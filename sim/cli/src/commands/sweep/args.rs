@@ -57,6 +57,10 @@ pub(crate) struct SweepArgs {
     /// the same disk and the same acknowledged operations as an earlier state.
     #[arg(long, help_heading = heading::SEARCH)]
     pub(super) keep_duplicates: bool,
+    /// In an exhaustive search of Rust nodes: also take fault points, and make timers late.
+    #[arg(long, requires = "bound", conflicts_with = "crash_points")]
+    #[arg(help_heading = heading::SEARCH)]
+    pub(super) node_deviations: bool,
     /// Exit with 1 on any warning that checks.allow does not list.
     #[arg(long, help_heading = heading::FAILURES)]
     pub(super) deny_warnings: bool,
@@ -215,6 +219,7 @@ impl SweepArgs {
         let switches = [
             ("--grid", self.grid),
             ("--keep-duplicates", self.keep_duplicates),
+            ("--node-deviations", self.node_deviations),
             ("--isolate", self.limit.isolation.isolate),
             ("--no-shrink", self.shrinking.no_shrink),
         ];

@@ -51,6 +51,7 @@ pub(super) fn parse_options(
     search.crash_nodes = crash_points::parse_nodes(options, settings, variants)?;
     search.crash_states = options.crash_states.unwrap_or(search.crash_states);
     search.keeps_duplicates = options.keep_duplicates;
+    search.node_deviations = options.node_deviations;
     Ok(Some(search))
 }
 
@@ -60,6 +61,7 @@ pub(super) fn describe_search(options: &SweepArgs, bound: u32) -> String {
     text.extend(options.crash_points.iter().map(|nodes| format!(" --crash-points {nodes}")));
     text.extend(options.crash_states.map(|limit| format!(" --crash-states {limit}")));
     text.extend(options.keep_duplicates.then_some(" --keep-duplicates"));
+    text.extend(options.node_deviations.then_some(" --node-deviations"));
     text
 }
 

@@ -2,17 +2,17 @@
 //!
 //! Invariant: a run's next deviation comes after its previous one: in the order of the choice
 //! points, and for a late message by the time of its arrival. Every set of deviations is therefore
-//! reached in exactly one order.
+//! reached in exactly one order, except for those of `in_nodes` that have the same time.
 
 use super::deviation::{Deviation, is_same_message};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::Time;
 use squall_engine::plan::{NamedDelivery, Override, Plan};
 use squall_engine::scenario::Roster;
-use squall_engine::scenario::fault::{Crash, Unsynced};
+use squall_engine::scenario::fault::{Chance, Crash, Fault, Pause, Target, Unsynced};
 use squall_engine::sim::{ChoicePoint, SentMessage};
 use squall_engine::sorted::VecSet;
-use squall_engine::units::{Span, SpanRange};
+use squall_engine::units::{Ratio, Span, SpanRange};
 
 /// The largest cluster whose partitions are enumerated. It has 511 of them.
 pub(super) const NODES_MAX: u32 = 10;
@@ -36,7 +36,7 @@ pub(super) struct Position {
 #[derive(Clone, Debug)]
 pub(super) struct Choice {
     pub(super) deviation: Deviation,
-    /// The index of its choice point.
+    /// The index of its choice point, or `usize::MAX` if it has none.
     pub(super) point: usize,
     /// Where the next deviation may be.
     pub(super) next: Position,
@@ -154,6 +154,39 @@ impl Choices {
                     }
                 }
                 _ => {}
+            }
+        }
+        choices
+    }
+
+    /// Returns the choices that take one of `points` in a handler, or that pause a node from one of
+    /// its timers until after a later handler.
+    pub(super) fn in_nodes(&self, run: &Course, first: Position, points: &[&str]) -> Vec<Choice> {
+        use EventKind::{Effect, Idle, Timer};
+        let span = first.arrival.0..self.calm_start;
+        let inputs = run
+            .events
+            .iter()
+            .filter(|it| span.contains(&it.at) && !matches!(it.kind, Effect | Idle));
+        let ends = inputs.clone().map(|input| input.at + Span::nanos(1));
+        let ends: VecSet<Time> = ends.chain([self.calm_start]).collect();
+        let mut choices = Vec::new();
+        for &Event { at, kind, place, .. } in inputs {
+            let Some(node) = place.filter(|id| !id.is_client()) else { continue };
+            let mut add = |length, chance, pause| {
+                let [start, lasts] = [at - Time::ZERO, length].map(SpanRange::exactly).map(Some);
+                let nodes = Some(Target::One(self.roster.name(node)));
+                let fault = Fault { at: start, lasts, nodes, chance, pause, ..Fault::default() };
+                let deviation = Deviation::Fault(Box::new(fault));
+                let next = Position { at, arrival: (at, 0), ..first };
+                choices.push(Choice { deviation, point: usize::MAX, next, weight: 1 });
+            };
+            for point in points {
+                let (points, all) = (vec![point.to_string()], Ratio::ppm(1_000_000));
+                add(Span::nanos(1), Some(Chance { points, enabled: all, taken: all }), None);
+            }
+            for end in ends.iter().filter(|end| kind == Timer && **end > at) {
+                add(end.since(at), None, Some(Pause {}));
             }
         }
         choices

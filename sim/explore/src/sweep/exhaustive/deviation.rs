@@ -10,6 +10,8 @@ use squall_engine::units::{Span, SpanRange};
 pub(in crate::sweep) enum Deviation {
     /// A message is dropped, or arrives twice in a row.
     Message(Override),
+    /// A fault that begins just before a handler.
+    Fault(Box<Fault>),
     /// A message or its copy arrives late, at `at`, which replaces the message's override. The run
     /// continues for at least `calm` after that.
     LateMessage { entry: Override, at: Time, calm: Span },
@@ -45,6 +47,7 @@ impl Deviation {
         let at_step = |step| Fault { name: name.to_string(), step: Some(step), ..Fault::default() };
         match self {
             Deviation::Message(entry) => plan.overrides.push(entry),
+            Deviation::Fault(fault) => plan.faults.push(Fault { name: name.to_string(), ..*fault }),
             Deviation::LateMessage { entry, at, calm } => {
                 plan.overrides.retain(|other| !is_same_message(other, &entry));
                 plan.overrides.push(entry);

@@ -45,13 +45,16 @@ pub struct ExhaustiveOptions {
     /// Whether to try duplicate crash states. A state is a duplicate if an earlier state has the
     /// same disk and the same acknowledged operations.
     pub keeps_duplicates: bool,
+    /// Whether a fault point that is taken and a late timer are deviations too.
+    pub node_deviations: bool,
 }
 
 impl ExhaustiveOptions {
     /// Returns the default settings for a bound.
     #[must_use]
     pub fn new(bound: u32) -> ExhaustiveOptions {
-        ExhaustiveOptions { bound, crash_nodes: None, crash_states: 64, keeps_duplicates: false }
+        let (keeps_duplicates, node_deviations) = (false, false);
+        Self { bound, crash_nodes: None, crash_states: 64, keeps_duplicates, node_deviations }
     }
 }
 

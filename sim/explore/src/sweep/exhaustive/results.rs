@@ -74,6 +74,7 @@ impl Results {
             let mut tally = Tally::for_planner(&variant.planner);
             if let Some(exercised) = &mut tally.coverage.exercised {
                 let coverage = exercised.bounded.insert(BoundedCoverage::new(options.bound));
+                coverage.node_deviations = options.node_deviations;
                 let has_programs = variant.planner.subject().capabilities().external_processes;
                 if has_programs || options.crash_nodes.is_some() {
                     let nodes = options.crash_nodes.clone();

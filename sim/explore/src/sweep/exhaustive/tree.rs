@@ -32,6 +32,8 @@ pub(super) struct Node {
 pub(super) struct Tree {
     pub(super) root: Node,
     rules: Rules,
+    /// The protocol's fault points, if `node_deviations` is set.
+    fault_points: Option<Vec<&'static str>>,
 }
 
 enum Rules {
@@ -65,7 +67,8 @@ impl Tree {
         let course = course.unwrap_or_default();
         let (dropped, next) = (Vec::new(), Position::default());
         let root = Node { run, course, deviations: 0, excluded: None, dropped, next };
-        let tree = Tree { root, rules };
+        let fault_points = options.node_deviations.then(|| subject.facts().chances);
+        let tree = Tree { root, rules, fault_points };
         let needs_choices = if has_programs { bound > 0 } else { options.crash_nodes.is_none() };
         if needs_choices
             && tree.root.run.report.outcome.ending == Ending::Passed
@@ -108,6 +111,8 @@ impl Tree {
         };
         if node.deviations < bound {
             choices = all.list(&node.course, node.next);
+            let points = self.fault_points.iter();
+            choices.extend(points.flat_map(|it| all.in_nodes(&node.course, node.next, it)));
         }
         for dropped in &node.dropped {
             choices.extend(all.delays(&node.course, *dropped, node.next));
@@ -155,7 +160,7 @@ impl Tree {
         };
         // A run whose process died has no events, and is a violation.
         let has_events = run.report.outcome.events > 0;
-        let has_deviated = if only_crashes {
+        let has_deviated = if only_crashes || matches!(choice.deviation, Deviation::Fault(_)) {
             injection.is_some_and(|injection| injection.at == choice.next.at)
         } else {
             (is_message || injection.is_some()) && course.as_ref().is_none_or(is_same_point)
