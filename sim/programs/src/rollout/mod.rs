@@ -79,7 +79,7 @@ impl Rollouts {
         if self.is_planned {
             let version =
                 if self.is_standby(node) { "none" } else { self.version(node, Time::MAX) };
-            view.field("version", &version);
+            view.field("version", version);
         }
     }
 
