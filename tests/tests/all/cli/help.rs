@@ -32,6 +32,6 @@ fn options_of_large_commands_are_grouped() {
 #[test]
 fn every_strategy_has_a_line() {
     let mut want: Vec<&str> = StrategyKind::ALL.iter().map(|kind| kind.name()).collect();
-    want.push("exhaustive");
+    want.extend(["exhaustive", "pairs"]);
     assert_eq!(entries_under(&run_squall("sweep --help").out, "Strategies"), want);
 }
