@@ -160,6 +160,7 @@ fn every_common_fault_key_is_documented() {
           outcome: a list of integers
           past: an integer
           revision: an integer
+          rollout: { back = a ratio such as "1%" or "5ppm" }
           step: an integer, at least 1
           through_calm: true or false
           until: a table
@@ -200,12 +201,12 @@ const TABLES: Expect = expect![[r#"
     chaos.slow: cpu disk every for
     chaos.stall: every for syscalls
     chaos.wipe: down every
-    checks: allow allow_assertions always consistency deny eventually final_reads isolation progress_within recovers_within requests responds_within roles served_within sometimes wait_for_ready
+    checks: allow allow_assertions always consistency deny eventually final_reads isolation progress_within recovers_within requests responds_within roles rollout_failures served_within sometimes wait_for_ready
     checks.roles: for max min
     clocks: drift offset start
     cluster: client_kind clients first nodes spares zones
     disk: sync verified
-    faults: address after after_step at at_site before_sync bind chance clock clog connection crash damage degrade delay disk dns exhaust for handler hold join lag membership message name nodes of outcome partition past pause restart revision slow stall step through_calm until when wipe within
+    faults: address after after_step at at_site before_sync bind chance clock clog connection crash damage degrade delay disk dns exhaust for handler hold join lag membership message name nodes of outcome partition past pause restart revision rollout slow stall step through_calm until when wipe within
     faults.address: dns_delay down unreachable
     faults.at_site: nth within
     faults.before_sync: across_blocks nth within
