@@ -67,6 +67,10 @@ impl Containers {
             previous.is_some_and(|(old, fault)| old == *program && !faults.contains(&fault));
     }
 
+    pub(crate) fn has_changed(&self, node: NodeId, program: &Program) -> bool {
+        self.existing.get(&node).is_some_and(|(old, _)| old != program)
+    }
+
     pub(super) fn record_shutdown(&mut self, node: NodeId, fault: Shutdown) {
         if let Some((_, latest)) = self.existing.get_mut(&node) {
             *latest = fault;

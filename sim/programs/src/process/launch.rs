@@ -60,6 +60,10 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     boot.user.clone_from(&program.user);
     image::prepare_boot(program, &mut boot);
     if let Some(container) = &mut boot.container {
+        if run.stops_like_docker && run.containers.borrow().has_changed(node, program) {
+            // As in Compose, a job runs again if its container is recreated with new settings.
+            run.cluster().clear_shortcut(node);
+        }
         run.containers.borrow_mut().boot(node, program, &run.roster, container);
     }
     let words = program.commands().flatten().chain(program.environment.values());
