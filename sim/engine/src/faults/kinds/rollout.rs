@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct Rollout {
-    /// The probability of a rollback, which follows a random batch. Default: 0%.
+    /// The probability of a rollback, halfway or at the end. Default: 0%.
     pub back: Ratio,
 }
 
