@@ -250,6 +250,12 @@ impl<M, T> StagedEffects<M, T> {
         self.effects[self.taken..].iter().map(|timed| &**timed)
     }
 
+    /// Returns true if a handler has staged one effect, and nothing on the side channel.
+    #[inline(always)]
+    pub(crate) fn has_only_one(&self) -> bool {
+        self.effects.len() == 1 && self.taken == 0 && self.side_channel.is_none()
+    }
+
     /// Returns the first remaining effect without removing it.
     #[inline(always)]
     pub(crate) fn first(&self) -> Option<&TimedEffect<M, T>> {

@@ -83,6 +83,23 @@ impl Core {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
+    /// Like [`Sim::perform_staged`], with a fast path for a handler that only sends one message.
+    #[inline(always)]
+    pub(super) fn perform_staged_inline(&mut self, node: usize, event: EventId, total: Span) {
+        if total == Span::ZERO
+            && self.staged.has_only_one()
+            && !self.has_step_faults(node)
+            && self.core.nodes[node].is_running()
+            && let Some((to, message)) = self.staged.pop_send()
+        {
+            self.staged.clear();
+            self.core.nodes[node].steps += 1;
+            self.send_message_inline(NodeId::node(node as u32), to, message, event);
+            return self.become_idle(node, event);
+        }
+        self.perform_staged(node, event, total);
+    }
+
     /// Performs a handler's effects at offset 0 and defers the rest. `total` is the handler's
     /// simulated duration.
     #[inline(never)]

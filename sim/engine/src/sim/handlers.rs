@@ -148,7 +148,12 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if !self.core.nodes[node].can_use_fast_path() {
             return self.on_message_arrival_slow(node, envelope);
         }
-        self.deliver_message(node, envelope);
+        // Sessions and machines have other paths, so an inlined copy would only cost build time.
+        if Self::HAS_SESSIONS {
+            self.deliver_message(node, envelope);
+        } else {
+            self.deliver_message_inline::<true>(node, envelope);
+        }
     }
 
     /// Like [`Sim::on_message_arrival`], but a node handles the message in a later step. The node
@@ -195,6 +200,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     #[inline(never)]
     fn deliver_message(&mut self, node: usize, envelope: u32) {
+        self.deliver_message_inline::<false>(node, envelope);
+    }
+
+    #[inline(always)]
+    fn deliver_message_inline<const IS_HOT: bool>(&mut self, node: usize, envelope: u32) {
         if self.core.events_enabled
             || self.core.progress.is_recording()
             || self.storm.waits_for_handlers()
@@ -206,7 +216,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let kind = EventKind::Deliver { from, sent: sent_at };
         let event = self.core.emit_unrecorded(to, kind, (from.raw(), message));
         let message = self.take_message(envelope).message;
-        self.run_handler(node, Input::Message { from, message }, event);
+        self.run_handler::<IS_HOT>(node, Input::Message { from, message }, event);
     }
 
     /// Slow path for deliveries that are observed by an event consumer, the progress check or a
@@ -315,13 +325,13 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if self.storm.waits_for_handlers() {
             self.handler_input = Some(handler_input::<P>(&input, &self.storm));
         }
-        self.run_handler(node, input, event);
+        self.run_handler::<false>(node, input, event);
     }
 
     /// Runs a handler. The caller must already have recorded the input for any fault trigger that
-    /// inspects it.
+    /// inspects it. `IS_HOT` inlines a single send, and is for the event loop alone.
     #[inline(always)]
-    pub(super) fn run_handler(
+    pub(super) fn run_handler<const IS_HOT: bool>(
         &mut self,
         node: usize,
         input: Input<MessageOf<P>, TimerOf<P>>,
@@ -339,7 +349,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
         readable::begin_callback();
         let result = self.host.handle(input, &mut state.env, &mut self.staged);
-        self.finish_handler(node, event);
+        self.finish_handler::<IS_HOT>(node, event);
         if let Err(error) = result {
             self.core.report_host_failure(node, event, &error.0);
         }
@@ -347,7 +357,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Performs the effects that a handler staged before it returned or halted its process.
     #[inline(always)]
-    fn finish_handler(&mut self, node: usize, event: EventId) {
+    fn finish_handler<const IS_HOT: bool>(&mut self, node: usize, event: EventId) {
         current::leave();
         self.core.running = None;
         self.core.exit_callback();
@@ -355,7 +365,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if self.handler_input.is_some() {
             self.on_handler_returned(node, event);
         }
-        self.perform_staged(node, event, total);
+        if IS_HOT {
+            self.perform_staged_inline(node, event, total);
+        } else {
+            self.perform_staged(node, event, total);
+        }
     }
 
     /// Runs `work`. A handler that halts its process unwinds the stack and skips the rest of
@@ -368,7 +382,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Ok(done) => Some(done),
             Err(panic) if panic.is::<HaltSignal>() => {
                 let node = self.core.running.expect("only a handler ends its process").index();
-                self.finish_handler(node, self.core.nodes[node].current_event);
+                self.finish_handler::<false>(node, self.core.nodes[node].current_event);
                 self.core.mark_ready(node);
                 None
             }

@@ -66,7 +66,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.handler_input = Some(input);
         }
         self.core.nodes[node].env.is_shutdown_input = true;
-        self.run_handler(node, Input::Start, event);
+        self.run_handler::<false>(node, Input::Start, event);
         self.core.nodes[node].env.is_shutdown_input = false;
     }
 

@@ -44,6 +44,17 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         message: MessageOf<P>,
         event: EventId,
     ) {
+        self.send_message_inline(from, to, message, event);
+    }
+
+    #[inline(always)]
+    pub(super) fn send_message_inline(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        message: MessageOf<P>,
+        event: EventId,
+    ) {
         let (stream_id, count) = self.next_message_key(from);
         self.core.stats.sent += 1;
         // Separate variables stay in registers, whereas an array would be stored and reloaded.

@@ -86,7 +86,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.handler_input = Some(input);
         }
         self.core.nodes[node].env.is_writable_input = true;
-        self.run_handler(node, Input::Session { peer, session: Session::Up }, event);
+        self.run_handler::<false>(node, Input::Session { peer, session: Session::Up }, event);
         self.core.nodes[node].env.is_writable_input = false;
     }
 }
