@@ -3,6 +3,7 @@
 #[doc(hidden)]
 pub mod class;
 pub mod digest;
+pub(crate) mod draws;
 pub mod handler_tracker;
 pub mod ids;
 pub mod measure;

@@ -4,6 +4,7 @@
 //! reading from one stream never advances another. Ranges, shuffles and distributions are computed
 //! here from raw 32-bit values with integer arithmetic only, and tests pin the results.
 
+use crate::base::draws::Draws;
 use crate::base::misuse::blame_protocol;
 use crate::base::units::{DriftRange, FactorRange, OffsetRange, Span, SpanRange};
 use rand_chacha::ChaCha8Rng;
@@ -55,6 +56,7 @@ pub fn name_id(name: &str) -> u64 {
 pub struct Stream {
     buffer: [u32; BUFFER_LEN],
     next: u32,
+    pub(crate) draws: Option<Box<Draws>>,
     source: RandomSource,
 }
 
@@ -77,7 +79,7 @@ impl Stream {
     }
 
     const fn from_source(source: RandomSource) -> Stream {
-        Stream { buffer: [0; BUFFER_LEN], next: BUFFER_LEN as u32, source }
+        Stream { buffer: [0; BUFFER_LEN], next: BUFFER_LEN as u32, draws: None, source }
     }
 
     /// Creates the stream whose id is the hash of `name`.
@@ -133,7 +135,10 @@ impl Stream {
     #[inline]
     pub fn below(&mut self, bound: u64) -> u64 {
         match u32::try_from(bound) {
-            Ok(bound) => (u64::from(self.next_u32()) * u64::from(bound)) >> 32,
+            Ok(_) => {
+                let drawn = (u64::from(self.next_u32()) * bound) >> 32;
+                self.draws.as_mut().map_or(drawn, |draws| draws.choose(bound, drawn))
+            }
             Err(_) => ((u128::from(self.next_u64()) * u128::from(bound)) >> 64) as u64,
         }
     }

@@ -7,6 +7,7 @@ use super::core::Core;
 use super::send_log::SentMessage;
 use crate::api::crash_points::CrashPoint;
 use crate::api::decider::Decider;
+use crate::api::fault_points::FaultPointStats;
 use crate::api::host::Host;
 use crate::api::protocol::Protocol;
 use crate::base::ids::{NodeId, Time};
@@ -32,9 +33,41 @@ pub enum ChoicePoint {
     Segment(SentMessage),
     /// A point at which a real program can crash. Recorded only if `crash_survey` is set.
     Crash(Box<CrashPoint>),
+    /// Another result of a random choice, as a point of the fault `chance`. These come last.
+    #[doc(hidden)]
+    Draw { node: NodeId, at: Time, point: String },
 }
 
 impl Core {
+    /// Counts the uses of each fault point. Overridden random choices are the point `random`.
+    pub(super) fn count_fault_points(&self) -> Vec<FaultPointStats> {
+        let draws = self.nodes.iter().filter_map(|it| it.env.stream.draws.as_ref());
+        let (mut all, taken) = (self.points.stats(), draws.map(|it| it.overridden).sum());
+        all.extend((taken > 0).then(|| FaultPointStats {
+            name: "random".into(),
+            reached: taken,
+            taken,
+        }));
+        all
+    }
+
+    fn take_choice_points(&mut self) -> Option<Vec<ChoicePoint>> {
+        let mut points = self.choice_points.take()?;
+        for state in self.nodes.iter_mut() {
+            let log =
+                state.env.stream.draws.as_mut().and_then(|it| it.log.take()).unwrap_or_default();
+            for (index, (at, values)) in
+                log.chunk_by(|a, b| a.0 == b.0).flat_map(|it| it.iter().enumerate())
+            {
+                for value in values {
+                    let point = format!("random[{index}]={value}");
+                    points.push(ChoicePoint::Draw { node: state.env.id, at: *at, point });
+                }
+            }
+        }
+        Some(points)
+    }
+
     pub(super) fn record_step(&mut self, node: usize) {
         if let Some(points) = &mut self.choice_points {
             let (number, at) = (self.nodes[node].steps + 1, self.now);
@@ -61,11 +94,12 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         // Only a node with a pending step fault stops before each step. This one is never due.
         for node in 0..self.core.nodes.len() {
             self.core.nodes[node].schedule_step_fault(u64::MAX, u32::MAX);
+            self.core.nodes[node].env.stream.draws.get_or_insert_default().log = Some(Vec::new());
         }
     }
 
     /// Returns the choice points in the order of the run, if they were recorded.
     pub(crate) fn take_choice_points(&mut self) -> Option<Vec<ChoicePoint>> {
-        self.core.choice_points.take()
+        self.core.take_choice_points()
     }
 }

@@ -92,7 +92,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Returns how often each fault point was reached and how often it fired.
     #[must_use]
     pub fn fault_point_counts(&self) -> Vec<FaultPointStats> {
-        self.core.points.stats()
+        self.core.count_fault_points()
     }
 
     /// Returns warnings about likely mistakes in the protocol, in order of first occurrence.

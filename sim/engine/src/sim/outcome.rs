@@ -208,7 +208,7 @@ impl Core {
             digest: self.digest(),
             stats: self.ledger.finish_stats((&self.stats, &self.plan, &self.roster), counted_until),
             standings: self.property_statuses(),
-            chances: self.points.stats(),
+            chances: self.count_fault_points(),
             strikes: storm.injections().to_vec(),
             unfired: [storm.untriggered_faults(), storm.unfired_end_triggers()].concat(),
             unsampled,

@@ -10,6 +10,7 @@ use crate::api::host::{Host, MessageOf};
 use crate::api::machine::{FaultNotice, MachineInput, RolloutPoll, RolloutStep};
 use crate::api::monitor::Moment;
 use crate::api::protocol::{Change, Protocol};
+use crate::base::draws::DrawOverride;
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::misuse::blame_protocol;
 use crate::base::stream::{Stream, StreamKind, name_id};
@@ -316,7 +317,15 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         self.core.nodes[node.index()].env.armed.push(EnabledPoint { fault, point, taken });
     }
 
+    fn override_draw(&mut self, node: NodeId, fault: u32, skip: u32, value: u64) {
+        let draws = self.core.nodes[node.index()].env.stream.draws.get_or_insert_default();
+        draws.overrides.push(DrawOverride { fault, skip: skip.into(), value });
+    }
+
     fn disable_points(&mut self, node: NodeId, fault: u32) {
+        if let Some(draws) = &mut self.core.nodes[node.index()].env.stream.draws {
+            draws.overrides.retain(|it| it.fault != fault);
+        }
         self.core.nodes[node.index()].env.armed.retain(|armed| armed.fault != fault);
     }
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use squall_check::markup::{format_count, format_number};
 use std::collections::BTreeMap;
 
-const NEVER_VARIED: &str = "cx.random, task order, clocks, disk faults, one-way cuts";
+const NEVER_VARIED: &str = "task order, clocks, disk faults, one-way cuts";
 
 /// The runs that a bounded exhaustive search tried, and those that it left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +32,7 @@ pub struct BoundedCoverage {
     /// The crash points, if crashes were the only deviations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crashes: Option<CrashCoverage>,
-    /// Whether fault points and late timers were requested as deviations.
+    /// Whether fault points, small random choices and late timers were requested as deviations.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub node_deviations: bool,
 }
@@ -132,8 +132,12 @@ impl BoundedCoverage {
             lines.push(format!("[budget] excluded {}: {reason}", format_count(*count, "run")));
         }
         if self.crashes.is_none() {
-            let optional = if self.node_deviations { "" } else { "cx.chance, late timers, " };
-            lines.push(format!("not varied: {optional}{NEVER_VARIED}"));
+            let optional = if self.node_deviations {
+                "random values other than a choice of up to 16"
+            } else {
+                "cx.chance, late timers, cx.random"
+            };
+            lines.push(format!("not varied: {optional}, {NEVER_VARIED}"));
         }
         lines
     }

@@ -36,7 +36,7 @@ pub struct ExhaustiveCheck {
 }
 
 impl ExhaustiveCheck {
-    /// Also takes a true `cx.chance` and a late timer as deviations.
+    /// Also takes a true `cx.chance`, another small random choice and a late timer as deviations.
     pub fn node_deviations(mut self) -> ExhaustiveCheck {
         self.options.node_deviations = true;
         self

@@ -11,6 +11,8 @@ impl Node for Ticker {
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
         cx.set_timer((), Span::secs(1));
         cx.broadcast(());
+        let dice = [cx.random().below(16), cx.random().below(16)];
+        cx.always("no-double", cx.id().index() > 0 || self.0 > 0 || dice != [3, 3]);
         cx.work(Span::millis(50 + u64::from(cx.id().raw())));
     }
 
@@ -81,4 +83,11 @@ fn fault_points_and_late_timers_are_deviations_on_request() {
         assert!(covered.concat().contains("not varied: cx.chance, late timers, cx.random"));
         check.exhaustive(1).node_deviations().finds(property);
     }
+}
+
+#[test]
+fn each_small_random_choice_is_one_deviation() {
+    let check = ticker("20ms", "10ms").set("checks.eventually=[]");
+    check.clone().exhaustive(1).node_deviations().holds();
+    check.exhaustive(2).node_deviations().finds("no-double");
 }

@@ -57,7 +57,7 @@ pub(crate) struct SweepArgs {
     /// the same disk and the same acknowledged operations as an earlier state.
     #[arg(long, help_heading = heading::SEARCH)]
     pub(super) keep_duplicates: bool,
-    /// In an exhaustive search of Rust nodes: also take fault points, and make timers late.
+    /// In an exhaustive search of Rust nodes: also vary fault points, random choices and timers.
     #[arg(long, requires = "bound", conflicts_with = "crash_points")]
     #[arg(help_heading = heading::SEARCH)]
     pub(super) node_deviations: bool,

@@ -228,6 +228,9 @@ impl<'a, N: Node> Context<'a, N> {
 
     /// Returns this node's random stream.
     pub fn random(&mut self) -> &mut Stream {
+        if let Some(draws) = &mut self.env.stream.draws {
+            draws.now = self.env.started;
+        }
         &mut self.env.stream
     }
 

@@ -38,6 +38,16 @@ impl Default for Chance {
     }
 }
 
+impl Chance {
+    /// Parses `random[INDEX]=VALUE`, with which an exhaustive search overrides a random choice.
+    fn parse_draw(&self) -> Option<(u32, u64)> {
+        let is_certain = [self.enabled, self.taken] == [Ratio::ppm(1_000_000); 2];
+        let ([point], true) = (&self.points[..], is_certain) else { return None };
+        let (index, value) = point.strip_prefix("random[")?.split_once("]=")?;
+        index.parse().ok().zip(value.parse().ok())
+    }
+}
+
 /// Checks that the protocol has fault points and declares every name in `points`.
 fn check_points(table: &TableValidator<'_>, points: &[String]) -> Result<(), ScenarioError> {
     let info = table.protocol_info();
@@ -63,7 +73,7 @@ struct ActiveChance(Vec<NodeId>);
 
 impl FaultBehaviour for Chance {
     fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
-        check_points(table, &self.points)
+        if self.parse_draw().is_some() { Ok(()) } else { check_points(table, &self.points) }
     }
 
     fn magnitude(&self) -> Option<String> {
@@ -76,6 +86,11 @@ impl FaultBehaviour for Chance {
         state: &mut FaultContext<'_>,
     ) -> Option<Box<dyn ActiveFault>> {
         let Chance { points: selection, enabled, taken } = self;
+        if let Some((skip, value)) = self.parse_draw() {
+            for node in targets.selected_nodes() {
+                state.system.override_draw(*node, state.fault_index, skip, value);
+            }
+        }
         let points = state.system.points().to_vec();
         for (point, name) in points.iter().enumerate() {
             let selected = selection.is_empty() || selection.iter().any(|other| other == name);

@@ -246,6 +246,9 @@ pub trait System {
     /// Enables a fault point on a node. The point fires with probability `taken` each time the node
     /// reaches it.
     fn enable_point(&mut self, node: NodeId, fault: u32, point: u32, taken: Ratio);
+    /// Gives `value` to the node's small random choice that follows `skip` others.
+    #[doc(hidden)]
+    fn override_draw(&mut self, _: NodeId, _fault: u32, _skip: u32, _value: u64) {}
     /// Disables all fault points that `fault` enabled with [`System::enable_point`].
     fn disable_points(&mut self, node: NodeId, fault: u32);
 

@@ -159,8 +159,8 @@ impl Choices {
         choices
     }
 
-    /// Returns the choices that take one of `points` in a handler, or that pause a node from one of
-    /// its timers until after a later handler.
+    /// Returns the choices that take one of `points` in a handler, change a random choice, or pause
+    /// a node from one of its timers until after a later handler.
     pub(super) fn in_nodes(&self, run: &Course, first: Position, points: &[&str]) -> Vec<Choice> {
         use EventKind::{Effect, Idle, Timer};
         let span = first.arrival.0..self.calm_start;
@@ -171,22 +171,29 @@ impl Choices {
         let ends = inputs.clone().map(|input| input.at + Span::nanos(1));
         let ends: VecSet<Time> = ends.chain([self.calm_start]).collect();
         let mut choices = Vec::new();
+        let mut add = |node, at: Time, length, point: Option<&str>| {
+            let [start, lasts] = [at - Time::ZERO, length].map(SpanRange::exactly).map(Some);
+            let (nodes, all) = (Some(Target::One(self.roster.name(node))), Ratio::ppm(1_000_000));
+            let chance =
+                point.map(|it| Chance { points: vec![it.into()], enabled: all, taken: all });
+            let pause = point.is_none().then_some(Pause {});
+            let fault = Fault { at: start, lasts, nodes, chance, pause, ..Fault::default() };
+            let deviation = Deviation::Fault(Box::new(fault));
+            let next = Position { at, arrival: (at, 0), ..first };
+            choices.push(Choice { deviation, point: usize::MAX, next, weight: 1 });
+        };
         for &Event { at, kind, place, .. } in inputs {
             let Some(node) = place.filter(|id| !id.is_client()) else { continue };
-            let mut add = |length, chance, pause| {
-                let [start, lasts] = [at - Time::ZERO, length].map(SpanRange::exactly).map(Some);
-                let nodes = Some(Target::One(self.roster.name(node)));
-                let fault = Fault { at: start, lasts, nodes, chance, pause, ..Fault::default() };
-                let deviation = Deviation::Fault(Box::new(fault));
-                let next = Position { at, arrival: (at, 0), ..first };
-                choices.push(Choice { deviation, point: usize::MAX, next, weight: 1 });
-            };
-            for point in points {
-                let (points, all) = (vec![point.to_string()], Ratio::ppm(1_000_000));
-                add(Span::nanos(1), Some(Chance { points, enabled: all, taken: all }), None);
-            }
+            points.iter().for_each(|point| add(node, at, Span::nanos(1), Some(point)));
             for end in ends.iter().filter(|end| kind == Timer && **end > at) {
-                add(end.since(at), None, Some(Pause {}));
+                add(node, at, end.since(at), None);
+            }
+        }
+        for point in &run.points {
+            if let ChoicePoint::Draw { node, at, point } = point
+                && span.contains(at)
+            {
+                add(*node, *at, Span::nanos(1), Some(point));
             }
         }
         choices

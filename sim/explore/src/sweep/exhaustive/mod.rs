@@ -45,7 +45,7 @@ pub struct ExhaustiveOptions {
     /// Whether to try duplicate crash states. A state is a duplicate if an earlier state has the
     /// same disk and the same acknowledged operations.
     pub keeps_duplicates: bool,
-    /// Whether a fault point that is taken and a late timer are deviations too.
+    /// Whether a fault point, another small random choice and a late timer are deviations too.
     pub node_deviations: bool,
 }
 
