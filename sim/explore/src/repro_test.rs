@@ -39,6 +39,9 @@ pub struct ReproTest {
     /// Variants of the repro, which are run only if no other run shows the recorded failure.
     #[doc(hidden)]
     pub variants: Recheck,
+    /// Why variants did not pass. Other failures come first.
+    #[doc(hidden)]
+    pub reasons: Vec<String>,
 }
 
 /// Extra runs for a repro that now passes with different events than it recorded. They show whether
@@ -55,6 +58,9 @@ pub struct ReproReruns {
     /// Variants of the repro, which are run only if no other run shows the recorded failure.
     #[doc(hidden)]
     pub variants: Recheck,
+    /// Why variants did not pass. Other failures come first.
+    #[doc(hidden)]
+    pub reasons: Vec<String>,
 }
 
 impl ReproReruns {
@@ -106,9 +112,9 @@ impl Executor<'_> {
     /// See [`Executor`].
     pub fn test_stored_repro(&mut self, repro: &StoredRepro) -> Result<ReproTest, PlanError> {
         let run = self.run_without_history(repro.plan.clone(), None)?;
-        let ReproReruns { delayed_failure, original, unexercised, variants } =
+        let ReproReruns { delayed_failure, original, unexercised, variants, reasons } =
             self.recheck_repro(repro, &run.report.outcome, &mut |_| {})?;
-        Ok(ReproTest { run, delayed_failure, original, unexercised, variants })
+        Ok(ReproTest { run, delayed_failure, original, unexercised, variants, reasons })
     }
 
     /// Like [`Executor::test_stored_repro`], for a caller that has already run the stored plan and
@@ -128,7 +134,7 @@ impl Executor<'_> {
             && repro.plan.scenario.expect.is_none()
             && !reruns.deciding_run().is_some_and(|run| repro.is_reproduced_by(run))
         {
-            reruns.variants = verify::recheck(self, repro);
+            reruns.variants = verify::recheck(self, repro, &mut reruns.reasons);
         }
         Ok(reruns)
     }

@@ -58,10 +58,19 @@ impl Recheck {
     /// Describes the result of a recheck that did not find the recorded failure.
     #[must_use]
     pub fn describe_passes(&self) -> String {
+        self.describe_with(&[])
+    }
+
+    /// Like [`Recheck::describe_passes`], with the first reason why a variant did not pass.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn describe_with(&self, reasons: &[String]) -> String {
         let Recheck { runs, passed, .. } = self;
-        let why = " (the others skip a fault, message or operation of the repro, or end otherwise)";
-        let others = if passed < runs { why } else { "" };
-        format!("{passed} of {runs} variants pass{others}, and none has the recorded failure")
+        let why = reasons
+            .first()
+            .map(|it| format!("; an example of the others: {it}"))
+            .unwrap_or_default();
+        format!("{passed} of {runs} variants pass, and none has the recorded failure{why}")
     }
 }
 
@@ -136,7 +145,12 @@ fn select_family(
 }
 
 /// Looks for the recorded failure in a bounded number of variants, at least one of each family.
-pub(crate) fn recheck(executor: &mut Executor<'_>, repro: &StoredRepro) -> Recheck {
+/// Adds to `reasons` why variants did not pass.
+pub(crate) fn recheck(
+    executor: &mut Executor<'_>,
+    repro: &StoredRepro,
+    reasons: &mut Vec<String>,
+) -> Recheck {
     if super::is_experiment(repro) {
         let result = super::experiment::verify(executor, repro, &mut |_| false);
         let Ok(super::Verification { runs, passed, failure, .. }) = result else {
@@ -158,7 +172,13 @@ pub(crate) fn recheck(executor: &mut Executor<'_>, repro: &StoredRepro) -> Reche
         match run_next(executor, &variants, Sample::Verification, counts) {
             Evidence::SameFailure(run) => recheck.failure = Some(run),
             Evidence::Pass => recheck.passed += 1,
-            Evidence::OtherFailure(_) | Evidence::Vacuous(_) | Evidence::Undecided(_) => {}
+            Evidence::OtherFailure(run) => {
+                reasons.splice(
+                    0..0,
+                    run.symptom().map(|it| format!("it fails with {}", it.signature)),
+                );
+            }
+            Evidence::Vacuous(reason) | Evidence::Undecided(reason) => reasons.push(reason),
         }
     }
     recheck

@@ -182,7 +182,11 @@ impl ReproCheck<'_> {
         }
         if variants.runs > 0 {
             // This output is visible with `cargo test -- --nocapture`.
-            println!("{}: the run has changed; {}", self.name(), variants.describe_passes());
+            println!(
+                "{}: the run has changed; {}",
+                self.name(),
+                variants.describe_with(&test.reasons)
+            );
         }
         if test.unexercised.is_empty() || allowed.iter().any(|name| name == STALE_REPRO) {
             return Ok(());

@@ -89,7 +89,7 @@ impl<'a> StaleRepro<'a> {
                         that the bug is gone."
             .to_string();
         if variants.runs > 0 {
-            note += &format!(" {}.", variants.describe_passes());
+            note += &format!(" {}.", variants.describe_with(&self.reruns.reasons));
         }
         format!("{note} For a verdict, run `{program} verify {}`.", shell_quote_path(name))
     }
