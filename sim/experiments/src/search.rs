@@ -1,6 +1,7 @@
 //! Lists the experiments of a scenario, in the order in which they run.
 //!
-//! A survey sends each request alone. All later experiments follow from its results.
+//! Each write is first paired with itself. A survey then sends each request alone, and all later
+//! experiments follow from its results.
 
 use crate::experiment::{CLIENTS, Request, Schedule};
 use crate::operations::{
@@ -61,9 +62,8 @@ pub(crate) fn to_base_plan(plan: &Plan) -> Plan {
 /// Experiments run in the order of their stages.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
-    Survey,
-    /// A request with itself. These pairs are few, and always address the same resource.
-    Twins,
+    /// A write with itself, and then the survey, which can use up the budget of a large API.
+    Initial,
     SameResource,
     SameRead,
     FirstFaults,
@@ -129,6 +129,10 @@ pub struct Search {
     _references: Arc<Cache>,
 }
 
+fn is_plain(request: &Request) -> bool {
+    request.args.is_empty() && request.body.is_none()
+}
+
 /// A request and its survey.
 type Surveyed = (Request, Survey);
 
@@ -153,6 +157,12 @@ impl Search {
             summary,
             _references: Cache::shared(),
         };
+        for name in &writes {
+            let request = Request { operation: name.clone(), succeeds: true, ..Request::default() };
+            for pair in search.list_pairs(&request, &request, &reads) {
+                search.add((Stage::Initial, 0), pair, None);
+            }
+        }
         for name in writes.iter().chain(&reads) {
             let operation = &search.config.operations[name];
             let observers = if reads.contains(name) { Vec::new() } else { reads.clone() };
@@ -162,7 +172,7 @@ impl Search {
                 valid.chain(requests::make_invalid(name, operation).map(|it| (it, Vec::new())))
             {
                 let experiment = search.new_experiment(vec![request], Schedule::Survey, reads);
-                search.add((Stage::Survey, 0), experiment.into(), None);
+                search.add((Stage::Initial, 0), experiment.into(), None);
             }
         }
         Ok(search)
@@ -213,7 +223,6 @@ impl Search {
             let request = self.entries[index].experiment.requests[0].clone();
             (Request { succeeds: it.class == Class::Succeeded, ..request }, it)
         }));
-        let is_plain = |it: &Request| it.args.is_empty() && it.body.is_none();
         // A request that fails alone may still succeed after another.
         let useful =
             Vec::from_iter(all.iter().filter(|it| is_plain(&it.0) || !it.1.changed.is_empty()));
@@ -299,7 +308,7 @@ impl Search {
     /// Returns the stage of a pair's first try, or `None` if the requests cannot conflict.
     fn relate(&self, (one, first): &Surveyed, (other, second): &Surveyed) -> Option<Stage> {
         let (config, a, b) = (&self.config, &*one.operation, &*other.operation);
-        if is_ignored_pair(config, a, b) || is_read(config, a) {
+        if is_read(config, a) {
             return None;
         } else if is_read(config, b) {
             // A read that calls two other nodes may copy data from a database to a cache.
@@ -322,32 +331,43 @@ impl Search {
         })
     }
 
+    /// Returns the ways to send two requests at once: to one replica or two, and for twins with
+    /// equal or distinct values.
+    fn list_pairs(&self, one: &Request, other: &Request, reads: &[String]) -> Vec<Arc<Experiment>> {
+        let (config, mut pairs) = (&self.config, Vec::new());
+        if is_ignored_pair(config, &one.operation, &other.operation) {
+            return pairs;
+        }
+        let mut kinds = config.operations[&one.operation].args.values();
+        let has_unique = kinds.any(|it| matches!(it, Argument::Unique | Argument::Text(_)));
+        let roster = Roster::new(&self.base.cluster, &[]);
+        let replicas = initial_nodes_of(config.server_kind(&other.operation), &roster).count();
+        for replica in (0..replicas.clamp(1, 2)).rev() {
+            for values in u8::from(!(one == other && has_unique))..2 {
+                let requests =
+                    vec![one.clone(), Request { client: 1, replica, values, ..other.clone() }];
+                pairs.push(
+                    self.new_experiment(requests, Schedule::Simultaneous, reads.to_vec()).into(),
+                );
+            }
+        }
+        pairs
+    }
+
     fn add_pair(&mut self, one: &Surveyed, other: &Surveyed, all: &[Surveyed]) {
         let Some(early) = self.relate(one, other) else { return };
-        let (a, b) = (&*one.0.operation, &*other.0.operation);
-        let (reads, is_twin) = (self.list_reads(&[a, b], all), one.0 == other.0);
-        let mut kinds = self.config.operations[a].args.values();
-        let has_unique = kinds.any(|it| matches!(it, Argument::Unique | Argument::Text(_)));
-        let replicas =
-            initial_nodes_of(self.config.server_kind(b), &Roster::new(&self.base.cluster, &[]))
-                .count();
-        for replica in (0..replicas.clamp(1, 2)).rev() {
-            for values in u8::from(!(is_twin && has_unique))..2 {
-                let requests =
-                    vec![one.0.clone(), Request { client: 1, replica, values, ..other.0.clone() }];
-                let pair =
-                    Arc::new(self.new_experiment(requests, Schedule::Simultaneous, reads.clone()));
-                let points =
-                    &[one.1.list_holds(), if is_twin { Vec::new() } else { other.1.list_holds() }];
-                for (index, race) in list_races(points).into_iter().enumerate() {
-                    let stage = match (early, index) {
-                        (_, 0) if is_twin => Stage::Twins,
-                        (Stage::Unrelated, 1..) => Stage::UnrelatedHolds,
-                        (_, EARLY_TRIES..) => Stage::MoreHolds,
-                        _ => early,
-                    };
-                    self.add((stage, index), pair.clone(), race);
-                }
+        let (reads, is_twin) =
+            (self.list_reads(&[&one.0.operation, &other.0.operation], all), one.0 == other.0);
+        let points = &[one.1.list_holds(), if is_twin { Vec::new() } else { other.1.list_holds() }];
+        for pair in self.list_pairs(&one.0, &other.0, &reads) {
+            for (index, race) in list_races(points).into_iter().enumerate() {
+                let stage = match (early, index) {
+                    (_, 0) if is_twin && is_plain(&one.0) => continue,
+                    (Stage::Unrelated, 1..) => Stage::UnrelatedHolds,
+                    (_, EARLY_TRIES..) => Stage::MoreHolds,
+                    _ => early,
+                };
+                self.add((stage, index), pair.clone(), race);
             }
         }
     }

@@ -6,6 +6,7 @@ use squall::engine::plan::Plan;
 use squall::engine::run::Outcome;
 use squall::engine::scenario::Roster;
 use squall::engine::sim::Progress;
+use squall::engine::subject::{PlanKey, ProgramPlan};
 
 /// Removes the built-in properties that are irrelevant to the scenario, such as `drivers` if it has
 /// none. A property always stays if it failed, was reached, or is listed in `[checks]`.
@@ -29,6 +30,7 @@ pub(super) fn omit_unused_properties(
                     || run.response_limits.is_some() && has_routes
             }
             "leader-change" => has_roles,
+            "restart" => !ProgramPlan(plan).has(PlanKey::Experiment),
             _ => true,
         };
         let mut named = plan.checks.always.iter().flatten().chain(&plan.checks.sometimes);

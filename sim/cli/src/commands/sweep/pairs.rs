@@ -17,10 +17,10 @@ use squall_explore::sweep::{RunFeedback, Strategy, Task, Variant};
 /// How many operations or pairs a line of the summary names.
 const NAMES_MAX: usize = 8;
 
-/// The survey is the first generation of runs, and all experiments are the second.
+/// The first generation of runs ends with the survey. The experiments that need it are the second.
 pub(super) struct Pairs {
     search: Search,
-    /// The number of runs in the survey, once that has ended.
+    /// The number of runs in the first generation, once that has ended.
     surveyed: Option<usize>,
 }
 
