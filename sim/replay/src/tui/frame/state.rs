@@ -6,6 +6,7 @@ use super::canvas::{Row, TextStyle, plain_span};
 use crate::recording::Recording;
 use crate::recording::status::NodeStatus;
 use squall_check::markup::format_count;
+use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId};
 use squall_explore::text::{truncate_end, wrap_words};
 
@@ -44,6 +45,21 @@ pub(crate) fn render_state_panel(
     table
 }
 
+/// Returns the event whose view of `node` is shown at `at`. A view is recorded when its handler
+/// ends, but a failure's excerpt lists the change at the handler's start, and the panel must agree.
+fn view_event(recording: &Recording, node: usize, at: EventId) -> EventId {
+    let is_evidence =
+        recording.violation().is_some_and(|it| it.event == at || it.witnesses.contains(&at));
+    let own = recording.event(at).filter(|it| it.place == Some(NodeId::node(node as u32)));
+    let (Some(event), true) = (own, is_evidence) else { return at };
+    let is_deferred = |kind| matches!(kind, EventKind::Effect | EventKind::Idle);
+    let effects = recording.effects(if is_deferred(event.kind) { event.cause } else { at });
+    effects
+        .filter(|id| recording.event(*id).is_some_and(|it| is_deferred(it.kind)))
+        .last()
+        .unwrap_or(at)
+}
+
 /// Renders one row per node, with its role and as many fields as fit.
 fn render_node_table(scene: &RenderContext<'_>, width: usize, max_rows: usize) -> Vec<Row> {
     let RenderContext { recording, view, .. } = scene;
@@ -56,7 +72,7 @@ fn render_node_table(scene: &RenderContext<'_>, width: usize, max_rows: usize) -
     let mut columns =
         vec![build_column("node", &shown, |node| recording.header.nodes[node].clone())];
     let (roles, wide) = build_column("role", &shown, |node| {
-        truncate_end(&format_role(recording, node, at), MAX_ROLE_WIDTH)
+        truncate_end(&format_role(recording, node, view_event(recording, node, at)), MAX_ROLE_WIDTH)
     });
     let role_width = max_role_width(recording, &shown);
     if role_width > 0 || shown.iter().any(|node| recording.status(*node, at) != NodeStatus::Up) {
@@ -65,6 +81,7 @@ fn render_node_table(scene: &RenderContext<'_>, width: usize, max_rows: usize) -
     let mut used_width: usize = columns.iter().map(|(_, width)| width + 1).sum();
     for name in select_fields(recording, &shown, width - used_width.min(width)) {
         let value = |node: usize| {
+            let at = view_event(recording, node, at);
             truncate_end(recording.field(node, name, at).unwrap_or("-"), MAX_VALUE_WIDTH)
         };
         columns.push(build_column(name, &shown, value));
@@ -176,7 +193,7 @@ fn render_state_diff(scene: &RenderContext<'_>, width: usize) -> Vec<Row> {
     let here = view.selected_node(recording);
     let mut unchanged = 0;
     for node in 0..recording.header.nodes.len() {
-        let mut all = diff_fields(recording, node, base, at);
+        let mut all = diff_fields(recording, node, base, view_event(recording, node, at));
         // A program's internal fields appear when they are selected, or the panel is zoomed.
         all.retain(|field| {
             view.alone
