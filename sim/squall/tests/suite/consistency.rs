@@ -2,7 +2,9 @@
 //! replicas must violate each model, and a single replica must satisfy each model.
 
 use squall::Check;
+use squall::check_histories::{Counter, GrowingSet, Serve};
 use squall::example::Copies;
+use squall::prelude::*;
 
 const SCENARIO: &str = r#"
     [scenario]
@@ -58,4 +60,46 @@ fn single_replica_satisfies_every_consistency_model() {
 fn convergence_holds_despite_unacknowledged_writes() {
     let lossy = check_with_consistency("convergent").set("cluster.nodes=1").set("network.loss=5%");
     lossy.seeds(0..5).holds();
+}
+
+/// Nodes that each serve a model on their own, without replication.
+struct Isolated<M: Serve>(M::State);
+
+impl<M: Serve> Node for Isolated<M> {
+    type Message = Result<Reply<M>, Request<M>>;
+    type Timer = Never;
+
+    fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Self::Message) {
+        let Err(request) = message else { return };
+        cx.send(from, Ok(request.reply(M::serve(&mut self.0, request.operation()))));
+    }
+}
+
+impl<M: Serve + squall::engine::protocol::Service> Protocol for Isolated<M> {
+    type Config = ();
+    type Node = Self;
+    type Model = M;
+    const NAME: &'static str = "isolated";
+    const CONSISTENCY: Consistency = Consistency::Convergent;
+
+    fn node((): &(), _: Boot) -> Self {
+        Isolated(M::initial())
+    }
+
+    fn ask(request: Request<M>, cluster: &Cluster<'_>) -> (NodeId, <Self as Node>::Message) {
+        (cluster.any(), Err(request))
+    }
+
+    fn answer(message: <Self as Node>::Message) -> Option<Reply<M>> {
+        message.ok()
+    }
+}
+
+#[test]
+fn counters_and_sets_converge_on_one_node_but_not_on_isolated_ones() {
+    for check in [squall::check::<Isolated<Counter>>(), squall::check::<Isolated<GrowingSet>>()] {
+        let check = check.scenario(SCENARIO).seeds(0..5);
+        check.clone().set("cluster.nodes=1").set("network.loss=5%").holds();
+        check.finds("convergent");
+    }
 }
