@@ -16,6 +16,7 @@ use crate::options::{FailureArgs, LimitArgs, SearchArgs, heading};
 use crate::output::formatting::{format_count, format_duration, format_number, shell_quote_path};
 use crate::output::shrink_summary::{format_changed_settings, format_obstacles};
 use crate::output::verdict::format_heading;
+use crate::output::verdict::format_property;
 use serde_json::json;
 use squall_engine::plan::{NamedDelivery, Override};
 use squall_explore::repro::{Origin, StoredRepro};
@@ -164,7 +165,8 @@ fn format_result(outcome: &ShrinkOutcome, wall_ns: u64, paint: OutputStyle) -> V
     let shrunk = &outcome.result;
     let head =
         if outcome.is_smaller() { paint.failure("SHRUNK") } else { paint.warning("UNCHANGED") };
-    let mut lines = vec![String::new(), format!("{head} {}", shrunk.signature), String::new()];
+    let signature = format_property(&shrunk.signature, &shrunk.plan);
+    let mut lines = vec![String::new(), format!("{head} {signature}"), String::new()];
     if outcome.is_smaller() {
         lines.extend(format_size_table(shrunk, paint));
     } else {

@@ -41,6 +41,7 @@ const OPTIONAL_COLUMNS: [&str; 4] = ["max", "error", "p50", "last ok"];
 pub(crate) fn format_observations(
     totals: &ObservationTotals,
     has_clients: bool,
+    is_test: bool,
     paint: OutputStyle,
 ) -> Vec<String> {
     // Servers and scripts have many successful exits, which must not crowd out the failures.
@@ -55,7 +56,7 @@ pub(crate) fn format_observations(
     });
     let mut lines = format_tested(totals, paint);
     lines.extend(format_comparison(totals, paint));
-    lines.extend(format_requests(totals, has_clients, paint));
+    lines.extend(format_requests(totals, has_clients, is_test, paint));
     lines.extend(format_availability(&totals.rows.requests, paint));
     lines.extend(format_stuck_links(totals, paint));
     lines.extend(format_most_frequent("ended", ended.collect(), paint));
@@ -163,6 +164,7 @@ fn format_failures(totals: &ObservationTotals, paint: OutputStyle) -> Vec<String
 fn format_requests(
     totals: &ObservationTotals,
     has_clients: bool,
+    is_test: bool,
     paint: OutputStyle,
 ) -> Vec<String> {
     let (counts, source) = if has_clients || totals.load.sent == 0 {
@@ -170,7 +172,7 @@ fn format_requests(
     } else if totals.rows.requests.iter().any(|route| route.availability.is_some()) {
         (totals.load, "as load")
     } else {
-        (totals.load, "by drivers")
+        (totals.load, if is_test { "by the test" } else { "by drivers" })
     };
     let RequestCounts { sent, succeeded, rejected, failed, open } = counts;
     if sent == 0 {

@@ -62,7 +62,7 @@ pub(crate) fn format_rows(
         if let ("operations", Some(errors)) = (label, tally.client_errors()) {
             let has_clients = tally.coverage.answered.is_some();
             lines.extend(format_client_errors(errors, paint));
-            lines.extend(format_observations(&tally.observations(), has_clients, paint));
+            lines.extend(format_observations(&tally.observations(), has_clients, false, paint));
         }
     }
     lines

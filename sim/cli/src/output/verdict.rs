@@ -108,7 +108,12 @@ fn format_workload(run: &FinishedRun, paint: OutputStyle) -> Vec<String> {
         lines = format_row("operations", &operation_items(run), paint);
     }
     lines.extend(format_client_errors(&stats.client_errors(), paint));
-    lines.extend(format_observations(&observations, has_clients, paint));
+    lines.extend(format_observations(
+        &observations,
+        has_clients,
+        exec_test(&run.plan).is_some(),
+        paint,
+    ));
     lines
 }
 
