@@ -15,7 +15,7 @@ own_orders = 0
 def call(request: str) -> int:
     with socket.create_connection(("store", 8080)) as peer:
         peer.sendall(f"{request} HTTP/1.0\r\n\r\n".encode())
-        return int(peer.makefile().read().split()[-1])
+        return int(peer.recv(4096).split()[-1])
 
 
 def store(method: str, path: str) -> object:
@@ -42,6 +42,9 @@ def handle(peer: socket.socket) -> None:
             method, path = peer.recv(4096).decode().split()[:2]
             body = json.dumps((store if sys.argv[1] == "store" else shop)(method, path))
             peer.sendall(f"HTTP/1.0 200 OK\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+            if sys.argv[1] == "store":
+                # The ACK of this late close travels with the shop's next call.
+                peer.recv(1)
         except (OSError, ValueError, IndexError):
             return
 

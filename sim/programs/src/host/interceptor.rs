@@ -15,6 +15,10 @@ use std::net::SocketAddrV4;
 /// The source and the destination of a connection's calls.
 type Flow = (SocketAddrV4, SocketAddrV4);
 
+fn flow_of(packet: &Packet) -> Flow {
+    (packet.source(), packet.destination())
+}
+
 #[derive(Default)]
 pub(crate) struct Interceptor {
     pub(crate) watch: Option<Watch>,
@@ -76,7 +80,7 @@ impl Interceptor {
     ) -> Vec<(NodeId, Message)> {
         if let Some(watch) = &self.watch {
             if let Some(Input::Packet(packet)) = inputs.first() {
-                let (from, to) = (packet.source(), packet.destination());
+                let (from, to) = flow_of(packet);
                 self.cause = [(from, to), (to, from)].iter().find_map(|it| self.flows.get(it)?.0);
             }
             let skip = match &watch.point {
@@ -124,6 +128,14 @@ impl Interceptor {
         is_watched
     }
 
+    /// Splits messages that carry packets of several connections, so that each can be held alone.
+    pub(crate) fn separate_flows(&self, messages: &mut Vec<Vec<Packet>>) {
+        if self.watch.is_some() {
+            let parts = messages.iter().flat_map(|it| it.chunk_by(|a, b| flow_of(a) == flow_of(b)));
+            *messages = parts.map(<[Packet]>::to_vec).collect();
+        }
+    }
+
     /// Returns a node's message, unless it is held. New data is a call if the node has opened the
     /// connection, or sends it to one of its replicas. Other data is a response.
     pub(crate) fn filter(
@@ -136,14 +148,15 @@ impl Interceptor {
         let (Some(_), Some(first)) = (&self.watch, message.packets().first()) else {
             return Some(message);
         };
-        let flow = (first.source(), first.destination());
+        let flow = flow_of(first);
         if matches!(first, Packet::Tcp(segment) if segment.kind() == SegmentKind::Syn) {
             self.flows.insert(flow, (self.owner(), None));
         }
         if let Some((Packet::Tcp(segment), text)) = message.first_payload()
             && self.flows.get(&flow).is_none_or(|it| it.1 < Some(segment.sequence()))
             && !self.pending.is_empty()
-            && (connections.iter().any(|it| it.outgoing && it.peer == flow.1)
+            && (self.flows.contains_key(&flow)
+                || connections.iter().any(|it| it.outgoing && it.peer == flow.1)
                 || kind_of(from, roster) == kind_of(to, roster))
         {
             self.flows.insert(flow, (self.owner(), Some(segment.sequence())));

@@ -88,6 +88,7 @@ impl Program {
         }
         let notes = std::mem::take(&mut self.process.run.machine(self.process.id).network.notes);
         notes.iter().for_each(|note| cx.note(note));
+        interceptor.separate_flows(&mut response.packets);
         for packets in response.packets.drain(..) {
             packets.hash(&mut self.sent);
             let labels = self.streams.label(&packets);
