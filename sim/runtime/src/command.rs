@@ -5,10 +5,10 @@ use clap::Parser;
 use serde_json::json;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use squall_engine::units::Span;
+use std::io::{self, BufRead, Write};
 use std::process::{self, ExitCode, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, mpsc};
-use std::{io, net::SocketAddr, path::PathBuf, thread, time::Duration};
+use std::{net::SocketAddr, path::PathBuf, sync::Arc, thread, time::Duration};
 
 /// Runs a protocol's nodes as real processes, without authentication or encryption.
 #[derive(Parser)]
@@ -76,7 +76,9 @@ fn run<P: Deployable>(args: &Args) -> Result<ExitCode, Error> {
     }
     let stop = Arc::new(AtomicBool::new(false));
     match &args.command {
-        Command::Cluster => return run_cluster(args, &Peers::parse::<P>(&args.peers, &config)?),
+        Command::Cluster => {
+            return run_cluster(args, &Peers::parse::<P>(&args.peers, &config)?, &stop);
+        }
         Command::Maelstrom => crate::maelstrom::serve::<P>(&config, args.data.as_deref())?,
         Command::Node { name, listen, disk_lost, attached } => {
             let peers = Peers::parse::<P>(&args.peers, &config)?;
@@ -87,8 +89,7 @@ fn run<P: Deployable>(args: &Args) -> Result<ExitCode, Error> {
             let mut tcp = Tcp::new(&peers, id, Some(address)).map_err(|it| invalid(address, it))?;
             let data = args.data.as_deref().or(Some("data".as_ref()));
             let server = Server::<P>::boot((&peers, id), &config, data, *disk_lost, &mut tcp)?;
-            signal_hook::flag::register(SIGINT, stop.clone())?;
-            signal_hook::flag::register(SIGTERM, stop.clone())?;
+            stop_on_signals(&stop)?;
             if *attached {
                 let stop = stop.clone();
                 thread::spawn(move || {
@@ -111,9 +112,17 @@ fn run<P: Deployable>(args: &Args) -> Result<ExitCode, Error> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Starts the nodes one by one, so that bad input gives one error, and waits for all of them.
-fn run_cluster(args: &Args, peers: &Peers) -> Result<ExitCode, Error> {
-    let ((sender, exits), mut inputs) = (mpsc::channel(), Vec::new());
+fn stop_on_signals(stop: &Arc<AtomicBool>) -> io::Result<()> {
+    [SIGINT, SIGTERM]
+        .into_iter()
+        .try_for_each(|it| signal_hook::flag::register(it, stop.clone()).map(drop))
+}
+
+/// Starts the nodes one by one, so that bad input gives one error. Returns only after all of them
+/// have ended, because a node that prints to a closed pipe would panic before its last sync.
+fn run_cluster(args: &Args, peers: &Peers, stop: &Arc<AtomicBool>) -> Result<ExitCode, Error> {
+    stop_on_signals(stop)?;
+    let (mut relays, mut inputs, mut code) = (Vec::new(), Vec::new(), 0);
     for name in peers.roster.node_names() {
         let mut command = process::Command::new(std::env::current_exe()?);
         command.args(["node", &name, "--attached", "--peers", &args.peers]);
@@ -123,19 +132,28 @@ fn run_cluster(args: &Args, peers: &Peers) -> Result<ExitCode, Error> {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         inputs.push(child.stdin.take());
         let output = io::BufReader::new(child.stdout.take().expect("the output is piped"));
-        let mut lines = io::BufRead::lines(output).map_while(Result::ok);
+        let mut lines = output.split(b'\n').map_while(Result::ok);
         let Some(first) = lines.next() else {
-            return Ok(ExitCode::from(child.wait()?.code().unwrap_or(1) as u8));
+            code = child.wait()?.code().unwrap_or(1) as u8;
+            break;
         };
-        println!("{first}");
-        let sender = sender.clone();
-        thread::spawn(move || {
-            lines.for_each(|line| println!("{name}: {line}"));
-            sender.send((name, child.wait()))
-        });
+        _ = writeln!(io::stdout(), "{}", String::from_utf8_lossy(&first));
+        relays.push(thread::spawn(move || {
+            lines.for_each(|it| {
+                _ = writeln!(io::stdout(), "{name}: {}", String::from_utf8_lossy(&it))
+            });
+            child.wait().is_ok_and(|status| {
+                _ = writeln!(io::stderr(), "{name} has ended with {status}");
+                status.success()
+            })
+        }));
     }
-    for (name, status) in exits.iter().take(inputs.len()) {
-        eprintln!("{name} has ended with {}", status?);
+    while code == 0 && !stop.load(Ordering::Relaxed) && !relays.iter().all(|it| it.is_finished()) {
+        thread::sleep(Duration::from_millis(50));
     }
-    Ok(ExitCode::FAILURE)
+    drop(inputs);
+    for relay in relays {
+        code = code.max(u8::from(!relay.join().unwrap_or(false)));
+    }
+    Ok(ExitCode::from(code))
 }

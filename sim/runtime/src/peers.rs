@@ -32,7 +32,7 @@ impl Peers {
     pub(crate) fn parse<P: Protocol>(list: &str, config: &P::Config) -> Result<Peers, Error> {
         let (mut entries, mut counts) = (Vec::new(), BTreeMap::new());
         for entry in list.split(',') {
-            let refuse = |problem: &str| invalid(format!("peer `{entry}`"), problem);
+            let refuse = |problem: &str| invalid(format!("`{entry}` in --peers"), problem);
             let (kind, address) = entry.split_once('=').unwrap_or(("node", entry));
             let kinds = if P::KINDS.is_empty() { &["node"] } else { P::KINDS };
             if !kinds.contains(&kind) && !P::KINDS_FREE {

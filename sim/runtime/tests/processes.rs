@@ -16,6 +16,7 @@ struct Relay;
 enum Packet {
     Ask(Request<Register>),
     Chunk(u64),
+    Padding(String),
     Tell(NodeId, Reply<Register>),
 }
 
@@ -24,6 +25,15 @@ async fn relay(cx: squall::Handle<Packet>) {
     loop {
         match cx.recv().await {
             (client, Packet::Ask(request)) => {
+                // A write of 9000 + N stores 1 MiB, and sends N MiB before its reply.
+                if let RegisterOp::Write(value @ 9000..) = *request.operation() {
+                    let padding = || "x".repeat(1 << 20);
+                    cx.with_context(move |cx| cx.disk().slot("padding").write(&padding()));
+                    cx.sync().await.unwrap();
+                    (9000..value).for_each(|_| cx.send(client, Packet::Padding(padding())));
+                    cx.send(client, Packet::Tell(client, request.reply(RegisterAnswer::Value(0))));
+                    continue;
+                }
                 if let RegisterOp::Write(value) = *request.operation() {
                     cx.with_context(move |cx| {
                         cx.work(Span::secs(1000));
@@ -43,6 +53,7 @@ async fn relay(cx: squall::Handle<Packet>) {
                 cx.send(NodeId::node(1), Packet::Tell(client, reply));
             }
             (_, Packet::Chunk(chunk)) => chunks.push(chunk),
+            (_, Packet::Padding(_)) => {}
             (_, Packet::Tell(client, reply)) => {
                 let Some(&RegisterAnswer::Value(count)) = reply.answer() else { panic!() };
                 assert!(chunks.drain(..).eq(0..count));
@@ -146,6 +157,26 @@ fn node_outlives_malformed_frames_but_not_a_failed_assertion(pair: &mut Pair) {
     assert_eq!(pair.nodes[0].wait().unwrap().code(), Some(1));
 }
 
+fn journal_and_queues_stay_bounded(pair: &mut Pair) {
+    pair.expect(r#"call {"write":5}"#, 0, ":5}");
+    pair.expect(r#"call {"write":9070}"#, 4, "unknown");
+    for _ in 0..9 {
+        pair.expect(r#"call {"write":9002}"#, 0, ":0}");
+    }
+    assert!(fs::metadata(pair.data.join("n1/journal")).unwrap().len() < 8 << 20);
+    pair.restart();
+    pair.expect("call read", 0, ":5}");
+}
+
+fn cluster_ends_only_after_its_nodes(pair: &mut Pair) {
+    pair.kill();
+    let mut cluster = pair.command("cluster").stdout(Stdio::piped()).spawn().unwrap();
+    BufReader::new(cluster.stdout.take().unwrap()).lines().nth(1).unwrap().unwrap();
+    Command::new("sh").arg("-c").arg(format!("kill {}", cluster.id())).status().unwrap();
+    assert!(cluster.wait().unwrap().success());
+    pair.addresses.iter().for_each(|it| drop(TcpListener::bind(it).unwrap()));
+}
+
 fn bad_input_is_refused(pair: &mut Pair) {
     pair.expect("node n1 --listen 127.0.0.1:0", 2, "another process uses this directory");
     pair.expect("cluster", 2, "in use");
@@ -176,6 +207,8 @@ fn main() -> ExitCode {
     let trials = vec![
         trial(journal_survives_kill_and_torn_tail_but_refuses_corruption),
         trial(node_outlives_malformed_frames_but_not_a_failed_assertion),
+        trial(journal_and_queues_stay_bounded),
+        trial(cluster_ends_only_after_its_nodes),
         trial(bad_input_is_refused),
     ];
     // In parallel, one test could take a port that another has just chosen.
