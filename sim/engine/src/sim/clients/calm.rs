@@ -44,6 +44,27 @@ impl Clients {
         Some(waiting)
     }
 
+    /// Ends all of a client's waits for abandoned operations at a response, including those that
+    /// its concurrent operations have taken over. Returns the longest.
+    pub(in crate::sim) fn end_carried_waits(
+        &mut self,
+        client: u32,
+        now: Time,
+    ) -> Option<WaitingOperation> {
+        let mut longest = self.take_abandoned(client, now);
+        let state = &mut self.clients[client as usize];
+        if std::mem::take(&mut state.has_carried_wait) {
+            for waiting in state.lanes.iter_mut().flat_map(|lane| &mut lane.waiting) {
+                let since = self.calls[waiting.index].called_at;
+                if waiting.since < since {
+                    longest = Some(waiting.merge(longest, now));
+                    *waiting = WaitingOperation { since, idle: Span::ZERO, ..*waiting };
+                }
+            }
+        }
+        longest
+    }
+
     /// Returns the history position of the first operation invoked at or after `at`, or `u64::MAX`
     /// if there is none.
     pub(in crate::sim) fn history_position_at(&self, at: Time) -> u64 {

@@ -71,6 +71,8 @@ struct Client {
     abandoned: Option<WaitingOperation>,
     /// When the client became idle. Set only while `abandoned` is set and nothing is in flight.
     idle_since: Option<Time>,
+    /// Whether an operation has taken over `abandoned` since the last response.
+    has_carried_wait: bool,
 }
 
 /// A client concurrency slot: a sequential process within a client, with at most one operation in
@@ -244,6 +246,7 @@ impl Clients {
                 last_contacted: None,
                 abandoned: None,
                 idle_since: None,
+                has_carried_wait: false,
             }
         });
         Clients { clients: clients.collect(), calls: PooledVec::default(), workload_calls: None }
@@ -465,6 +468,7 @@ impl Core {
         self.on_operation_started();
         let deadline = now + self.plan.workload.timeout;
         let abandoned = self.clients.take_abandoned(client, now);
+        self.clients.clients[client as usize].has_carried_wait |= abandoned.is_some();
         let own = WaitingOperation { since: now, idle: Span::ZERO, client, index };
         let state = self.clients.lane(client, lane);
         state.number += 1;

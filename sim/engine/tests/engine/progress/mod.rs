@@ -178,6 +178,18 @@ fn reported_wait_spans_consecutive_timed_out_operations() {
 }
 
 #[test]
+fn response_to_a_concurrent_operation_ends_the_wait() {
+    let script = "set scenario.calm=900ms\nset cluster.clients=1\nset network.loss=25%
+                  set workload.arrivals={ even = '200/s' }\nset workload.timeout=99ms
+                  set checks.progress_within=200ms\n* ask: reply";
+    for seed in 0..5 {
+        let outcome = script::run_plan(script::plan(script, seed)).outcome;
+        assert_eq!(outcome.ending, Ending::Passed);
+        assert!(outcome.stats.unknown > 50, "operations were lost");
+    }
+}
+
+#[test]
 fn lost_operation_does_not_violate_progress() {
     let script = "set scenario.calm=800ms\nset cluster.clients=2\nset network.loss=10%
                   set workload.timeout=20ms\nset checks.progress_within=200ms\n* ask: reply";

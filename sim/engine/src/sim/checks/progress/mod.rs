@@ -180,7 +180,7 @@ impl Core {
 
     /// Records a completed operation for the progress check.
     pub(in crate::sim) fn record_completion(&mut self, waiting: WaitingOperation, event: EventId) {
-        let abandoned = self.clients.take_abandoned(waiting.client, self.now);
+        let abandoned = self.clients.end_carried_waits(waiting.client, self.now);
         let Some(within) = self.progress.within else { return };
         self.progress.suspects.retain(|suspect| suspect.waiting.client != waiting.client);
         if !self.is_calm() || self.progress.is_checked {
