@@ -48,13 +48,14 @@ pub(super) fn innermost_function(stack: &[Frame]) -> Option<&str> {
     Some(&function[..end.unwrap_or(function.len())])
 }
 
-/// Formats the innermost frame that is neither in a runtime nor in Go's standard library.
+/// Formats the innermost frame outside a runtime, Go's standard library and its generated test main.
 pub(super) fn format_own_frame(stack: &[Frame]) -> Option<String> {
     let path = |frame: &Frame| frame.source.as_ref().map(|it| it.path.clone()).unwrap_or_default();
     // Every goroutine's outermost frame shows where the standard library is.
     let outermost = stack.last().map(path).unwrap_or_default();
     let root = outermost.rsplit_once("/runtime/").map(|(root, _)| root);
-    let is_standard = |path: String| path.starts_with(root.unwrap_or("sync/"));
+    let is_standard =
+        |path: String| path.starts_with(root.unwrap_or("sync/")) || path == "_testmain.go";
     stack.iter().find(|it| !is_runtime(it) && !is_standard(path(it))).map(Frame::to_string)
 }
 

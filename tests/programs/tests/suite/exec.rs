@@ -26,6 +26,7 @@ tests![
     stalled_owner_of_a_lock_causes_no_hang,
     budget_ends_a_run_that_is_in_progress,
     failure_is_saved_before_the_search_is_interrupted,
+    report_quotes_no_other_test_of_the_same_run,
 ];
 
 static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/unit_test.c"));
@@ -287,4 +288,11 @@ fn failure_is_saved_before_the_search_is_interrupted() {
     Command::new("sh").arg("-c").arg(format!("kill -INT {}", child.id())).status().unwrap();
     err.read_to_string(&mut text).unwrap();
     assert!(child.wait().unwrap().code() == Some(130) && text.contains(", 1 failure"), "{text}");
+    assert!(text.contains("squall: interrupted"), "{text}");
+}
+
+fn report_quotes_no_other_test_of_the_same_run() {
+    let script = "echo --- FAIL: A; echo --- FAIL: B; false";
+    let output = Project::new("two-failed").squall(1, &["exec", "sh", "-c", script]);
+    output.assert_has("2 tests failed in that run");
 }

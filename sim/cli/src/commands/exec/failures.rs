@@ -5,7 +5,7 @@ use super::unit::{Failure, Rerun, Role, Unit};
 use crate::host::console::{Console, write_line};
 use crate::host::exit::CliError;
 use crate::ops::measuring::format_measure_command;
-use crate::ops::test_harness::Harness;
+use crate::ops::test_harness::{Harness, failed_tests};
 use crate::ops::{exec_repro, repro_file, secrets};
 use crate::output::formatting::{format_count, shell_quote};
 use squall_config::programs::{ExecRecord, RecordedHost};
@@ -98,7 +98,8 @@ impl Reporter<'_> {
         }
         self.last_progress = now;
         let name = self.program.file_name().unwrap_or_default().display();
-        let runs = format_count(units.iter().map(|unit| unit.runs).sum(), "run");
+        let counted = units.iter().filter(|it| it.role == Role::Test || units.len() == 1);
+        let runs = format_count(counted.map(|unit| unit.runs).sum(), "run");
         let failed = format_count(self.saved.iter().filter(|it| it.1).count() as u64, "failure");
         let line = format!("squall: {name} · {} s · {runs} · {failed}", now.as_secs());
         console.show_progress(&line);
@@ -170,7 +171,12 @@ impl Reporter<'_> {
         console.eprint_line(&format!(
             "squall: {name} {verb} in {count} of {runs}, first with seed {seed}"
         ));
-        for line in first.message().replace("; ", "\n").lines() {
+        // A run's message quotes its last lines, which belong to only one of several failed tests.
+        let message = match failed_tests(&first.stdout()).len() {
+            failed @ 2.. if first.has_verdict() => format!("{failed} tests failed in that run"),
+            _ => first.message().replace("; ", "\n"),
+        };
+        for line in message.lines() {
             console.eprint_line(&format!("    {line}"));
         }
         if !matches!(rerun, Rerun::Missing) && failure.confirmed_repro().is_none() {

@@ -5,6 +5,7 @@ use crate::host::exit::CliError;
 use crate::ops::junit_results::TestResults;
 use crate::ops::test_harness::TestCounts;
 use squall_explore::files::{Temporary, format_write_error};
+use std::cell::OnceCell;
 use std::fs;
 use std::hash::{DefaultHasher, Hasher};
 use std::io;
@@ -43,6 +44,8 @@ pub(super) struct Store {
     node: &'static str,
     /// The copy of a temporary test binary, which is removed unless a repro needs it.
     program: Option<PathBuf>,
+    /// The result of [`Store::keep_failing`], which all failures share.
+    failing_copy: OnceCell<String>,
     /// Each output's path below the node's kept files, and its path on the host.
     pub(super) outputs: Vec<(PathBuf, PathBuf)>,
 }
@@ -60,7 +63,13 @@ impl Store {
         let top = top.ok_or_else(|| CliError::Usage("HOME is not set; pass --out DIR".into()))?;
         let directory = working_dir.join(top).join(file_stem(&working_dir.to_string_lossy()));
         fs::create_dir_all(&directory).map_err(write_error(&directory))?;
-        Ok(Store { directory, node, program: None, outputs: Vec::new() })
+        Ok(Store {
+            directory,
+            node,
+            program: None,
+            failing_copy: OnceCell::new(),
+            outputs: Vec::new(),
+        })
     }
 
     /// Returns a lasting path for `program`. Copies it if `go test` would delete it on exit.
@@ -75,6 +84,9 @@ impl Store {
 
     /// Copies a binary that has failed to a path that no later build replaces.
     pub(super) fn keep_failing(&self, program: &Path) -> Result<String, CliError> {
+        if let Some(copy) = self.failing_copy.get() {
+            return Ok(copy.clone());
+        }
         let mut hasher = DefaultHasher::new();
         hasher.write(&fs::read(program).map_err(write_error(&self.directory))?);
         let directory = self.directory.join(format!("failing/{:016x}", hasher.finish()));
@@ -83,7 +95,7 @@ impl Store {
             fs::create_dir_all(&directory).map_err(write_error(&directory))?;
             copy_atomically(program, &copy).map_err(write_error(&copy))?;
         }
-        Ok(copy.to_string_lossy().into_owned())
+        Ok(self.failing_copy.get_or_init(|| copy.to_string_lossy().into_owned()).clone())
     }
 
     /// Returns the outputs that have a JUnit report of a failure, and the tests that failed.

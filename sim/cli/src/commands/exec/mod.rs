@@ -230,8 +230,12 @@ fn report(
         |seed: &u64| *seed == whole.first_seed || !whole.pending.contains(&Work::Confirm(*seed));
     let missing =
         reporter.store.deliver_outputs(kept.map(|it| it.plan.seed).filter(is_complete))?;
-    for line in [missing, results.describe_skips(reporter), results.describe_unfinished()].concat()
-    {
+    let unfinished = if (console.interrupted)() {
+        vec!["squall: interrupted".to_string()]
+    } else {
+        results.describe_unfinished()
+    };
+    for line in [missing, results.describe_skips(reporter), unfinished].concat() {
         reporter.announce(&line, console);
     }
     if reporter.has_many_seeds || !passes_together {

@@ -127,10 +127,9 @@ impl<'a> Results<'a> {
             }
         }
         if !self.has_run_every_test() {
-            lines.push(
-                "  a pass needs one run of each test; allow more time, or skip the slow ones"
-                    .into(),
-            );
+            lines.push("  a pass needs one run of each test, so the exit code is not 0".into());
+            lines
+                .push("  raise --for, or skip the slow tests, as with `go test -skip NAME`".into());
         }
         lines
     }
