@@ -65,7 +65,9 @@ pub(crate) fn add_operations(
     };
     let nodes = Roster::new(&document.scenario()?.cluster, &[]).node_names();
     let mut executor = Executor::new(subject, console.clock, create_hang_watchdog(HANDLER_TIMEOUT));
-    console.eprint_line("api: booting once without faults, to try each operation");
+    console.eprint_line(
+        "api: booting once without faults, to try each operation; hundreds take minutes",
+    );
     let derivation =
         executor.watch(document.name(), nodes, |options| operations.derive(&document, options))?;
     for (index, line) in derivation.report.iter().enumerate() {

@@ -2,7 +2,7 @@
 
 use super::requests::split_path;
 use super::trial::Sample;
-use super::{Endpoint, Place, to_name};
+use super::{Endpoint, Place, Shape, to_name};
 use crate::programs::{Argument, Declarations, LOCATION_POINTER};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -87,6 +87,13 @@ impl Endpoint {
             self.parameters.iter().filter(|it| it.0 == Place::Query && it.1.is_required);
         let body = self.body.iter().flat_map(|(_, shape)| shape.names("body"));
         parameters.flat_map(|it| it.1.names()).chain(body).collect()
+    }
+
+    /// Returns the values that the schema of a path parameter gives.
+    fn path_values(&self, name: &str) -> Option<&Argument> {
+        let (_, field) =
+            self.parameters.iter().find(|it| it.0 == Place::Path && it.1.name == name)?;
+        if let Shape::Scalar { generated, .. } = &field.shape { Some(generated) } else { None }
     }
 
     /// Returns a key that puts the likely producers of an id before its consumers.
@@ -223,7 +230,7 @@ fn field_source(endpoint: &Endpoint, name: &str, producers: &[Producer]) -> Opti
     candidates.min_by_key(|it| it.is_list)?.sources(name).into_iter().next()
 }
 
-/// Returns the sets of links to try. The last one has none for the last path parameter.
+/// Returns the sets of links to try. One of them has none for the last path parameter.
 pub(super) fn propose(
     endpoint: &Endpoint,
     producers: &[Producer],
@@ -237,6 +244,7 @@ pub(super) fn propose(
     };
     let (mut prefix, mut sets) = (String::new(), vec![Links::new()]);
     for (before, name) in split_path(&endpoint.path).0 {
+        let values = endpoint.path_values(name);
         let (name, outer) = (to_name(name), sets.swap_remove(0));
         prefix += &format!("{before}{{}}");
         let mut sources =
@@ -245,10 +253,19 @@ pub(super) fn propose(
             field_source(endpoint, &name, producers).filter(|_| endpoint.method != "DELETE"),
         );
         sources.dedup();
+        // The text of an enum is no id.
+        if matches!(values, Some(Argument::Choice(all)) if all[0].is_string()) {
+            sources = declared(&name);
+        }
         let with = |source| {
             outer.clone().into_iter().chain([(name.clone(), Argument::Result(source))]).collect()
         };
         sets = sources.into_iter().take(CANDIDATES_MAX).map(with).chain([outer.clone()]).collect();
+        // `POST /groups/{name}` may create its resource, and would accept the name of any other.
+        let is_name = matches!(values, Some(Argument::Text(_))) && id_stem(&name).is_none();
+        if is_name && endpoint.method == "POST" && prefix == pattern_of(&endpoint.path) {
+            sets.rotate_right(1);
+        }
     }
     let mut fields = Links::new();
     for name in endpoint.field_names() {

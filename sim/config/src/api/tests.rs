@@ -1,6 +1,8 @@
 //! Tests the requests that descriptions give, without a server.
 
+use super::links::{Producer, propose};
 use super::requests::{STYLES, Writer};
+use super::trial::Sample;
 use super::{Endpoint, Protos, openapi, protobuf};
 use crate::compose::parse_as_json;
 use crate::programs::{Argument, expand, plain_text};
@@ -60,6 +62,28 @@ fn large_description_loads_with_its_links_and_servers() {
     assert_eq!((endpoints.len(), bases.join(",")), (1000, "/v2,".to_string()));
     assert_eq!((&*endpoints[1].name, &*endpoints[1].path), ("get-1000", "/r1000/{id}"));
     assert_eq!(endpoints[1].links, [("id".to_string(), "post-r1000/key".to_string())]);
+}
+
+#[test]
+fn enums_and_new_names_in_paths_are_not_linked_first() {
+    let samples = ["a", "b"].map(|name| {
+        let mut sample = Sample::default();
+        sample.reply.body = json!({ "name": name });
+        sample
+    });
+    for (method, schema, is_linked) in [
+        ("get", json!({ "type": "string" }), true),
+        ("get", json!({ "enum": ["x"] }), false),
+        ("post", json!({ "type": "string" }), false),
+        ("post", json!({ "type": "integer" }), true),
+    ] {
+        let mut root = json!({ "openapi": "3.0.0", "paths": { "/a": { "post": {} } } });
+        root["paths"]["/a/{name}"][method]["parameters"] =
+            json!([{ "in": "path", "name": "name", "schema": schema }]);
+        let (all, none) = (openapi::read(&root, &[]).unwrap().endpoints, BTreeMap::new());
+        let links = propose(&all[1], &[Producer::new(&all[0], &none, &samples)], &BTreeMap::new());
+        assert_eq!(links[0].contains_key("name"), is_linked, "{method} {schema}");
+    }
 }
 
 #[test]
