@@ -103,6 +103,28 @@ fn pauses_affect_at_most_minority_of_each_kind() {
 }
 
 #[test]
+fn membership_changes_follow_elections_or_keep_their_retry() {
+    let chaos = "chaos={ membership = { every = '1s', for = '1s' }, membership_retry = '70ms', \
+                 partition = { every = '1s', for = '300ms', shapes = ['bridge'] } }";
+    let (mut longest_series, mut timed) = (0, 0);
+    for run in runs(StrategyKind::Guided, "raft", &[chaos, "scenario.duration=14s"], 30) {
+        assert_eq!(run.report.outcome.ending, Ending::Passed, "seed {}", run.plan.seed);
+        let mut series = 0;
+        for fault in &run.plan.faults {
+            let Some(change) = &fault.membership else { continue };
+            if fault.when.as_ref().is_some_and(|it| it.role.is_some()) {
+                series += usize::from(!run.report.outcome.unfired.contains(&fault.name));
+            } else {
+                assert_eq!(change.retry, Span::millis(70));
+                timed += 1;
+            }
+        }
+        longest_series = longest_series.max(series);
+    }
+    assert!(longest_series >= 4 && timed > 0, "{longest_series} and {timed}");
+}
+
+#[test]
 fn rate_of_faults_is_raised_unless_check_depends_on_it() {
     let plain = count_faults(&runs(StrategyKind::Uniform, "locks", &[], 100));
     assert!(count_faults(&runs(StrategyKind::Guided, "locks", &[], 100)) > 3 * plain);
