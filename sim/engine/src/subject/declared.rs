@@ -14,6 +14,11 @@ pub trait DeclaredOperations {
     /// Returns the names of the operations, in the order of their statistics.
     fn names(&self, config: &Value) -> Vec<String>;
 
+    /// Returns the names of the operations that read the model's data.
+    fn reads(&self, _config: &Value) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Randomises the workload settings that `document` omits. Returns their keys and values.
     fn vary(
         &self,

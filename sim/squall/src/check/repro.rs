@@ -138,7 +138,9 @@ impl Check {
                 planner_from_origin(self.subject, &repro.origin).and_then(|it| it.plan(0).ok());
             let new = plan.and_then(|plan| plan.config.pointer(&path).cloned());
             let Some((old, new)) = repro.plan.config.pointer_mut(&path).zip(new) else {
-                return Err(Failure::from_message(format!("{name}: cannot set `{setting}`")));
+                return Err(Failure::from_message(format!(
+                    "{name}: cannot set `{setting}`: unknown key or invalid value"
+                )));
             };
             *old = new;
         }

@@ -62,7 +62,7 @@ pub struct OperationKind {
     pub name: String,
     /// Whether the model declares the operation read-only.
     pub is_read: bool,
-    /// Whether the operation is declared in the scenario. If so, `is_read` is false.
+    /// Whether the operation is declared in the scenario.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_declared: bool,
@@ -87,7 +87,13 @@ impl Intent {
             let Ok((scenario, config)) = subject.typed(document) else { continue };
             let names = subject.declared_operations().map_or(Vec::new(), |it| it.names(&config));
             if !names.is_empty() {
-                let kind = |name| OperationKind { name, is_read: false, is_declared: true };
+                let reads =
+                    subject.declared_operations().map_or(Vec::new(), |it| it.reads(&config));
+                let kind = |name| OperationKind {
+                    is_read: reads.contains(&name),
+                    name,
+                    is_declared: true,
+                };
                 intent.operations = names.into_iter().map(kind).collect();
             }
             intent.waivers.extend(&scenario.checks.allow);

@@ -30,6 +30,12 @@ impl DeclaredOperations for Variation {
         declared_operations(config).into_keys().collect()
     }
 
+    fn reads(&self, config: &Value) -> Vec<String> {
+        let mut all = declared_operations(config);
+        all.retain(|_, it| matches!(it.model.as_deref(), Some("read" | "contains")));
+        all.into_keys().collect()
+    }
+
     fn vary(
         &self,
         document: &Document,
