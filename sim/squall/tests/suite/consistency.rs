@@ -99,7 +99,12 @@ impl<M: Serve + squall::engine::protocol::Service> Protocol for Isolated<M> {
 fn counters_and_sets_converge_on_one_node_but_not_on_isolated_ones() {
     for check in [squall::check::<Isolated<Counter>>(), squall::check::<Isolated<GrowingSet>>()] {
         let check = check.scenario(SCENARIO).seeds(0..5);
-        check.clone().set("cluster.nodes=1").set("network.loss=5%").holds();
+        let lossy = check.clone().set("cluster.nodes=1").set("network.loss=5%");
+        lossy
+            .set("workload.timeout=150ms")
+            .set("scenario.duration=4s")
+            .set("scenario.calm=3s")
+            .holds();
         check.finds("convergent");
     }
 }

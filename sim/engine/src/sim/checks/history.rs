@@ -115,6 +115,11 @@ impl Core {
     ) -> Option<UndecidedCheck> {
         match verdict? {
             Verdict::Ok(_) => None,
+            Verdict::Undecided if consistency == Consistency::Convergent => {
+                let message = "`convergent` needs unique written values, and for a set or a counter \
+                               a read that succeeds late in the calm";
+                Some(UndecidedCheck { message: message.into(), cause: Some(Cause::Consistency) })
+            }
             Verdict::Undecided => {
                 let sentence =
                     format!("the history could not be checked within {} checker steps", budget.0);
