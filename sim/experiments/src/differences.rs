@@ -1,6 +1,6 @@
 //! Lists the fields in which two states differ, apart from masks and the order of lists.
 
-use crate::masks::child_field;
+use crate::masks::{MASKED, child_field};
 use crate::trial::State;
 use crate::{Masks, Reply};
 use serde_json::Value;
@@ -120,6 +120,7 @@ fn describe(value: Option<&Value>) -> String {
     match value {
         None => "nothing".to_string(),
         Some(Value::Array(items)) => format_count(items.len(), "item"),
+        Some(value) if value == MASKED => "another value".to_string(),
         Some(value) => shorten(&value.to_string()),
     }
 }

@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// An argument that is shorter than this can occur in any text by chance.
 const DISTINCTIVE_LENGTH: usize = 6;
 
+pub(crate) const MASKED: &str = "<masked>";
+
 /// How two states are related.
 #[derive(Clone, Debug)]
 pub(crate) enum Relation {
@@ -227,7 +229,7 @@ impl Masks {
             let known = self.is_stable.get(&(field.to_string(), value.to_string()));
             known.copied().unwrap_or(value.is_null())
         };
-        if self.is_masked(field) && !is_stable() { "<masked>".into() } else { value.clone() }
+        if self.is_masked(field) && !is_stable() { MASKED.into() } else { value.clone() }
     }
 
     /// Counts the different values of each generated field that does not depend on time or chance.

@@ -86,7 +86,11 @@ impl Project {
 pub(crate) fn lost_update_is_found_and_the_fix_passes() {
     let project = Project::with_operations("likes", LIKES);
     project.expect("run it.toml --seed 1 BUG=lost-update", 1, &["linearizable", "like value=1"]);
-    project.expect("run it.toml --seed 1 --set workload.mix={count=1}", 0, &["no-writes"]);
+    project.expect(
+        "run it.toml --seeds 2 --set workload.mix={count=1} --set workload.operations=9",
+        0,
+        &["no-writes"],
+    );
     project.expect("run it.toml --seeds 2", 0, &["crash"]);
 }
 

@@ -48,7 +48,7 @@ pub(super) fn innermost_function(stack: &[Frame]) -> Option<&str> {
     Some(&function[..end.unwrap_or(function.len())])
 }
 
-/// Formats the innermost frame outside a runtime, Go's standard library and its generated test main.
+/// Formats the innermost frame outside a runtime, Go's standard library and `_testmain.go`.
 pub(super) fn format_own_frame(stack: &[Frame]) -> Option<String> {
     let path = |frame: &Frame| frame.source.as_ref().map(|it| it.path.clone()).unwrap_or_default();
     // Every goroutine's outermost frame shows where the standard library is.

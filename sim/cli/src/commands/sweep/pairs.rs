@@ -94,6 +94,7 @@ impl Pairs {
             format_row("remaining", &remaining, paint),
         ]
         .concat();
+        let has_failures = !summary.failed.is_empty();
         let rows = [
             ("vacuous", summary.vacuous),
             ("excused", summary.excused),
@@ -110,6 +111,10 @@ impl Pairs {
                 let text = to_single_line(&format!("{note}: {}", names.join(", ")));
                 lines.extend(format_paragraph(std::mem::take(&mut label), &text, paint));
             }
+        }
+        if has_failures {
+            let hint = "if a field may differ, as metrics do, add it to `config.compare.ignore`";
+            lines.extend(format_paragraph("hint", hint, paint));
         }
         lines.iter().try_for_each(|line| console.print_line(line))?;
         console.flush()
