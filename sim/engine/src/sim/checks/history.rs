@@ -116,8 +116,8 @@ impl Core {
         match verdict? {
             Verdict::Ok(_) => None,
             Verdict::Undecided if consistency == Consistency::Convergent => {
-                let message = "`convergent` needs unique written values, and for a set or a counter \
-                               a read that succeeds late in the calm";
+                let message = "`convergent` needs unique written values, and for a set or a \
+                               counter a read that succeeds late in the calm";
                 Some(UndecidedCheck { message: message.into(), cause: Some(Cause::Consistency) })
             }
             Verdict::Undecided => {

@@ -2,9 +2,9 @@
 
 use super::attempts::Record;
 use super::call::{Arg, Call};
-use super::codec::{Invocation, escape_url};
+use super::codec::escape_url;
 use super::{DeclaredWorkload, example_value};
-use crate::config::{Argument, initial_nodes_of};
+use crate::config::{Argument, expand, initial_nodes_of};
 use crate::host::Run;
 use crate::workloads::generator::Draft;
 use crate::workloads::model::Operation;
@@ -48,9 +48,10 @@ impl DeclaredWorkload {
             (None, 0) if record.has_failed && record.was_sent => Class::Rejected,
             (None, _) => Class::Unknown,
         };
-        // The values of the session are credentials, so they are not shown.
-        let line = Invocation { declaration, args: &args, session: None }
-            .fill(declaration.line(), escape_url);
+        // The values of the session are credentials, so only their names are shown.
+        let line = expand(declaration.line(), &mut |name| {
+            args.get(name).map_or(format!("{{{name}}}"), escape_url)
+        });
         let request = match &*line {
             _ if self.is_step(&record.call.name) => record.call.name.clone(),
             "" => preview::shorten(&record.call.to_string()),
