@@ -86,6 +86,7 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         api::trial_takes_overrides_and_survives_an_operation_that_ends_the_server,
         api::read_back_waits_for_a_value_in_a_shared_session,
         comparisons::pairs_find_a_lost_update_whose_fix_verifies,
+        comparisons::pair_may_find_work_in_progress,
         comparisons::pairs_of_rejected_requests_are_vacuous,
         comparisons::state_in_memory_is_lost_and_differs_between_replicas,
         comparisons::rollout_counts_what_clients_see,

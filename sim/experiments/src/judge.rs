@@ -151,9 +151,12 @@ impl Judge<'_> {
 
     fn compare_statuses(&self, trial: &Trial, reference: &Trial) -> Option<Difference> {
         let mut pairs = reference.replies.iter().map(|(client, it)| (&trial.replies[client], it));
+        // A 202 that only concurrency causes says that the other request's work is in progress.
+        let is_synchronous = reference.replies.values().all(|it| it.status != ACCEPTED);
         let is_allowed = pairs.all(|(own, other)| {
             own.class == other.class
                 || own.class == Class::Unknown && self.experiment.schedule != Schedule::Rejection
+                || own.status == ACCEPTED && is_synchronous
                 || GONE.contains(&other.status)
                 || !own.is_success() && !other.is_success()
         });

@@ -47,6 +47,11 @@ pub(crate) fn pairs_find_a_lost_update_whose_fix_verifies() {
     );
 }
 
+pub(crate) fn pair_may_find_work_in_progress() {
+    let project = project("pending", &STOCK.replace("/orders", "/start"));
+    project.expect(PAIRS, 0, &["excused two successes"]);
+}
+
 pub(crate) fn pairs_of_rejected_requests_are_vacuous() {
     let operations = "operations.no = { http = 'POST /forbidden', fails = [403] }
         operations.count.http = 'GET /total'";

@@ -10,6 +10,7 @@ from pathlib import Path
 IS_FIXED, BUG = "FIXED" in os.environ, os.environ.get("BUG")
 FILE, LOCK = Path("stock"), threading.Lock()
 own_orders = 0
+start_status = 201
 
 
 def call(request: str) -> int:
@@ -36,10 +37,23 @@ def shop(method: str, _path: str) -> object:
     return call("POST /decrement" if IS_FIXED else f"PUT /stock?n={call('GET /stock') - 1}")
 
 
+def start() -> int:
+    global start_status
+    status = start_status
+    if status == 201:
+        start_status = 202
+        call("POST /decrement")
+        start_status = 409
+    return status
+
+
 def handle(peer: socket.socket) -> None:
     with peer:
         try:
             method, path = peer.recv(4096).decode().split()[:2]
+            if path == "/start":
+                peer.sendall(f"HTTP/1.0 {start()} X\r\nContent-Length: 0\r\n\r\n".encode())
+                return
             body = json.dumps((store if sys.argv[1] == "store" else shop)(method, path))
             peer.sendall(f"HTTP/1.0 200 OK\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
             if sys.argv[1] == "store":
