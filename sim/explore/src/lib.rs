@@ -40,7 +40,7 @@ pub use results::verdict::RunVerdict;
 pub use results::{causal_history, coverage, fingerprint, story, symptom, vacuity, verdict};
 #[doc(hidden)]
 pub use squall_engine::subject::handles::{
-    RunHandles, code_coverage, console_tap, job, prefix_cache,
+    RunHandles, code_coverage, console_tap, controls, job, prefix_cache,
 };
 pub use store::json::pretty;
 #[doc(hidden)]

@@ -68,8 +68,9 @@ pub(crate) fn add_operations(
     console.eprint_line(
         "api: booting once without faults, to try each operation; hundreds take minutes",
     );
-    let derivation =
-        executor.watch(document.name(), nodes, |options| operations.derive(&document, options))?;
+    let derivation = executor.watch(document.name(), nodes, |options| {
+        operations.derive(&document, options, &mut |_, _| std::ops::ControlFlow::Continue(()))
+    })?;
     for (index, line) in derivation.report.iter().enumerate() {
         console.eprint_line(&format!(
             "{}{}",

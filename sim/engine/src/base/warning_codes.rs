@@ -248,6 +248,16 @@ warning_codes! {
     /// A container did not exit within its grace period, and was killed. Process 1 ignores a stop
     /// signal that it does not handle, and a shell does not pass it on.
     StopTimeout = "stop-timeout", Warning;
+    /// The time ended before every experiment was tried. `squall test` continues with the remaining
+    /// ones if it gets the same output directory.
+    RemainingExperiments = "remaining-experiments", Warning;
+    /// Some operations that write never succeeded, so no experiment could test them.
+    FailingWrites = "failing-writes", Warning;
+    /// Writes succeeded, but no read showed their effect, so a lost write would go unnoticed.
+    NothingReadBack = "nothing-read-back", Warning;
+    /// Concurrent requests left the same data as a sequential run, in which one of them gets a
+    /// server error. If `checks.deny` names this code, that violates `workload`.
+    SequentialError = "sequential-error", Warning;
 }
 
 impl Waiver {

@@ -7,6 +7,7 @@ use crate::config::scenario::ScenarioError;
 use crate::config::scenario::tables::Scenario;
 use crate::run::Outcome;
 use serde_json::Value;
+use std::ops::ControlFlow;
 
 /// Interprets the operations that a protocol's configuration declares, if any.
 #[doc(hidden)]
@@ -32,14 +33,26 @@ pub trait DeclaredOperations {
     fn simplify(&self, config: &Value, operation: &Value) -> Vec<Value>;
 
     /// Derives operations from the API descriptions that `document` names, and tests them in runs
-    /// without faults.
-    fn derive(&self, document: &Document, _: RunOptions<'_>) -> Result<Derivation, ScenarioError> {
+    /// without faults. `on_progress` gets the number of operations that have been tried, and that
+    /// of all operations. If it breaks, the remaining ones are left out.
+    fn derive(
+        &self,
+        document: &Document,
+        _: RunOptions<'_>,
+        _on_progress: &mut dyn FnMut(usize, usize) -> ControlFlow<()>,
+    ) -> Result<Derivation, ScenarioError> {
         Err(document.error_at(&["config"], "this protocol has no API descriptions".to_string()))
     }
 
     /// Calls `run` with every schedule of the requests in an experiment's plan, until it returns
-    /// `None`.
-    fn vary_experiment(&self, _: &Plan, _run: &mut dyn FnMut(Plan) -> Option<Outcome>) {}
+    /// `None`. `field` is the one in which the experiment has failed.
+    fn vary_experiment(
+        &self,
+        _: &Plan,
+        _field: Option<&str>,
+        _run: &mut dyn FnMut(Plan) -> Option<Outcome>,
+    ) {
+    }
 }
 
 /// The result of [`DeclaredOperations::derive`].
@@ -51,6 +64,12 @@ pub struct Derivation {
     pub config: Value,
     /// The lines that tell the user which operations work.
     pub report: Vec<String>,
+    /// The names of the operations of the descriptions, whether they work or not.
+    pub described: Vec<String>,
+    /// The operations that write and have never succeeded.
+    pub failing_writes: Vec<String>,
+    /// Whether the trial was stopped before it had tried every operation.
+    pub was_stopped: bool,
 }
 
 /// Returns the name of a declared operation, given its JSON from a plan or a history.

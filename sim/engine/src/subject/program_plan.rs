@@ -70,6 +70,9 @@ plan_keys! {
     /// Set if only a container's first process gets the stop signal, and if the name server omits
     /// the containers that are down.
     StopsLikeDocker = "stops_like_docker",
+    /// The revision of the rules by which a run is judged. Plans from before release 0.1.6 lack
+    /// this key.
+    Revision = "revision",
     /// A [`DelayScript`].
     DelayScript = DelayScript::KEY,
 }

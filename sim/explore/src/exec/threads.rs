@@ -88,9 +88,10 @@ pub(crate) fn parallel_map_with<T: Send + Sync>(
     } else {
         RunHandles::default
     };
+    let controls = &handles.controls;
     std::thread::scope(|scope| {
         for _ in 1..threads.min(count) {
-            scope.spawn(|| drain_queue(&new_handles()));
+            scope.spawn(|| drain_queue(&new_handles().with_controls(controls)));
         }
         drain_queue(handles);
     });

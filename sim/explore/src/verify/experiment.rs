@@ -23,7 +23,7 @@ pub(super) fn verify(
         operations.ok_or_else(|| PlanError("this protocol has no experiments".into()))?;
     let (handles, mut error) = (executor.replace_handles(RunHandles::with_new_cache()), None);
     let mut vacuity = "no experiment has run".to_string();
-    operations.vary_experiment(&repro.plan, &mut |plan| {
+    operations.vary_experiment(&repro.plan, repro.cause.as_deref(), &mut |plan| {
         let run = executor.run_without_history(plan, None).map_err(|it| error = Some(it)).ok()?;
         let outcome = run.report.outcome.clone();
         result.runs += 1;

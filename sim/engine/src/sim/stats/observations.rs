@@ -70,6 +70,12 @@ pub struct Comparison {
     pub differences: Vec<[String; 3]>,
     /// The differences that the rules allow, although they may be bugs.
     pub excused: Vec<String>,
+    /// The experiment's operations, joined by `+`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub operations: String,
+    /// The code of the warning that the differences cause, if they are no violation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
     /// Why the experiment has tested nothing.
     pub vacuous: Option<String>,
     /// What the search needs to know about a request that was sent alone.

@@ -2,11 +2,13 @@
 
 pub mod code_coverage;
 pub mod console_tap;
+pub mod controls;
 pub mod job;
 pub mod prefix_cache;
 
 use code_coverage::Collector;
 use console_tap::ConsoleTap;
+use controls::Controls;
 use job::Job;
 use prefix_cache::{Bypass, PrefixCache};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -23,6 +25,8 @@ pub struct RunHandles {
     pub prefix_cache: Option<PrefixCache>,
     /// Makes the run measure its code coverage, and receives the result.
     pub coverage: Option<Collector>,
+    #[doc(hidden)]
+    pub controls: Controls,
 }
 
 impl RunHandles {
@@ -36,6 +40,13 @@ impl RunHandles {
     #[must_use]
     pub fn with_coverage(self, coverage: Option<&Collector>) -> RunHandles {
         RunHandles { coverage: coverage.cloned(), ..self }
+    }
+
+    /// Shares the results of control runs with the other holders of `controls`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_controls(self, controls: &Controls) -> RunHandles {
+        RunHandles { controls: controls.clone(), ..self }
     }
 
     /// Sets the job that can cancel the run.

@@ -100,7 +100,12 @@ impl DeclaredOperations for Variation {
         varied
     }
 
-    fn vary_experiment(&self, plan: &Plan, run: &mut dyn FnMut(Plan) -> Option<Outcome>) {
+    fn vary_experiment(
+        &self,
+        plan: &Plan,
+        _: Option<&str>,
+        run: &mut dyn FnMut(Plan) -> Option<Outcome>,
+    ) {
         squall_experiments::vary(plan, run);
     }
 
@@ -108,6 +113,7 @@ impl DeclaredOperations for Variation {
         &self,
         document: &Document,
         options: RunOptions<'_>,
+        _: &mut dyn FnMut(usize, usize) -> std::ops::ControlFlow<()>,
     ) -> Result<Derivation, ScenarioError> {
         crate::subject::derivation::derive(document, &options)
     }
