@@ -81,6 +81,19 @@ def fetch_jars(artifacts: list[str], directory: Path) -> None:
     (directory / "incomplete").rename(directory / "jars")
 
 
+def create_conda_prefix(packages: list[str], directory: Path) -> None:
+    """Installs packages in the subdirectory `conda`, unless an earlier call has completed that."""
+    # A prefix contains its own path, so it cannot be built elsewhere and renamed.
+    prefix = directory / "conda"
+    stamp = prefix / "installed.txt"
+    if stamp.exists() and stamp.read_text().split() == packages:
+        return
+    shutil.rmtree(prefix, ignore_errors=True)
+    options = ["--yes", "--quiet", "--channel=conda-forge", f"--prefix={prefix}"]
+    run(directory, "micromamba", "create", *options, *packages)
+    stamp.write_text("\n".join(packages))
+
+
 def build_java_workload(source: Path, directory: Path) -> None:
     jar = directory / "jars/workload.jar"
     if jar.exists() and jar.stat().st_mtime > source.stat().st_mtime:
@@ -98,9 +111,8 @@ def build(system: System, version: str, cache: Path) -> Path:
         build_go_server(system.server, version, system.tags, directory)
     if system.maven and not (directory / "jars").exists():
         fetch_jars([name.format(version=version) for name in system.maven], directory)
-    if system.conda is not None and not (directory / "conda/bin").exists():
-        options = ["--yes", "--quiet", "--channel=conda-forge", f"--prefix={directory / 'conda'}"]
-        run(directory, "micromamba", "create", *options, f"{system.conda}={version}")
+    if system.conda is not None:
+        create_conda_prefix([f"{system.conda}={version}"], directory)
     java_source = system.directory / "Workload.java"
     if java_source.exists():
         build_java_workload(java_source, directory)

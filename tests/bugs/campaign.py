@@ -8,6 +8,7 @@ extends a finished one.
 """
 
 import argparse
+import contextlib
 import hashlib
 import json
 import os
@@ -29,6 +30,8 @@ sys.path.append(str(HERE.parent / "programs/long"))
 from benchmark import open_task_clock
 
 Record = dict[str, Any]
+# Gets the CPU seconds that a running command has used, once per second.
+Observer = Callable[[float], None]
 BUGS = load_bugs()
 # Host load must not turn a slow run into a failure.
 HANDLER_TIMEOUT = ["--handler-timeout", "10m"]
@@ -80,31 +83,39 @@ class Target:
             )
 
 
+def short_hash(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()[:8]
+
+
 def read_lines(path: Path) -> list[Record]:
     return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
 
 
-def wait_within(process: subprocess.Popen[bytes], clock: int, limit: float) -> float:
+def wait_within(
+    process: subprocess.Popen[bytes], clock: int, limit: float, observe: Observer | None = None
+) -> float:
     """Stops a sweep at `limit` CPU seconds or at an interruption, and returns the seconds used."""
 
     def used() -> float:
         return int.from_bytes(os.read(clock, 8), sys.byteorder) / 1e9
 
     while process.poll() is None and used() < limit and not INTERRUPTED.is_set():
-        try:
+        with contextlib.suppress(subprocess.TimeoutExpired):
             process.wait(timeout=1)
-        except subprocess.TimeoutExpired:
-            continue
+        if observe is not None:
+            observe(used())
     process.send_signal(signal.SIGINT)
     process.wait()
     return used()
 
 
-def measure(start: Callable[[], subprocess.Popen[bytes]], limit: float) -> tuple[int, float]:
+def measure(
+    start: Callable[[], subprocess.Popen[bytes]], limit: float, observe: Observer | None = None
+) -> tuple[int, float]:
     """Runs a sweep for up to `limit` CPU seconds, and returns its exit code and CPU seconds."""
     clock = open_task_clock()
     process = start()
-    cpu = wait_within(process, clock, limit)
+    cpu = wait_within(process, clock, limit, observe)
     os.close(clock)
     return process.returncode, cpu
 
@@ -293,7 +304,7 @@ def main() -> int:
         if INTERRUPTED.is_set():
             return 130
         if arguments.action == "run":
-            label = arguments.label or hashlib.sha256(squall.read_bytes()).hexdigest()[:8]
+            label = arguments.label or short_hash(squall.read_bytes())
             campaign = Campaign(
                 bug.system.name, str(variant), arguments.strategy, label, arguments.first_seed
             )
