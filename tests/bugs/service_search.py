@@ -131,7 +131,7 @@ class Search:
 
         arguments = search_arguments(self.out)
         if only is not None:
-            ignored = [name for name in operations if name not in only]
+            ignored = [name for name in derived if name not in only and name not in skipped]
             arguments.append(f"--set=config.compare.ignore={json.dumps(ignored)}")
         self.run_experiments(arguments, limit, measurement)
         return measurement
