@@ -1,11 +1,13 @@
 //! A blocking client that sends the operations of a protocol's model.
 
+use crate::history::Recorder;
 use crate::server::{Event, Network};
 use crate::{Deployable, Error, decode, encode, peers::Peers, random, tcp::Tcp, wall_clock};
 use squall_check::{Model, Process};
 use squall_engine::embedding::{EmbeddedClient, reply_status};
 use squall_engine::ids::NodeId;
 use squall_engine::protocol::{ReplyStatus, RequestOf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 const BACKOFF: Duration = Duration::from_millis(10);
@@ -17,6 +19,7 @@ const BACKOFF: Duration = Duration::from_millis(10);
 /// use squall_runtime::Client;
 ///
 /// let mut client = Client::<squall_raft::Raft>::new("127.0.0.1:7001", Default::default())?;
+/// client.record_history("history.jsonl")?;
 /// let answer = client.call(KvOp::Read { key: Key(0) }, std::time::Duration::from_secs(5))?;
 /// # Ok::<(), squall_runtime::Error>(())
 /// ```
@@ -27,6 +30,7 @@ pub struct Client<P: Deployable> {
     chooser: EmbeddedClient,
     process: Process,
     number: u64,
+    recorder: Option<Recorder>,
 }
 
 /// Returns a process with a random lane, so that no stored session matches it.
@@ -40,7 +44,16 @@ impl<P: Deployable> Client<P> {
         let (peers, id) = (Peers::parse::<P>(peers, &config)?, NodeId::client(random() as u32));
         let network = Tcp::new(&peers, id, None)?;
         let chooser = EmbeddedClient::new(&peers.roster, random());
-        Ok(Client { config, network, chooser, process: new_process(id), number: 0 })
+        Ok(Client { config, network, chooser, process: new_process(id), number: 0, recorder: None })
+    }
+
+    /// Appends all later calls to a history for `squall check`. Clients may share one file.
+    ///
+    /// If `squall check` has no model for an operation, or its invocation cannot be written, the
+    /// call returns [`Error::Invalid`] without sending it.
+    pub fn record_history(&mut self, path: impl AsRef<Path>) -> Result<(), Error> {
+        self.recorder = Some(Recorder::open::<P::Model>(path.as_ref())?);
+        Ok(())
     }
 
     /// Performs an operation. Follows redirects, but never repeats a request that got no reply.
@@ -50,10 +63,26 @@ impl<P: Deployable> Client<P> {
         operation: <P::Model as Model>::Operation,
         timeout: Duration,
     ) -> Result<<P::Model as Model>::Answer, Error> {
+        let Some(mut recorder) = self.recorder.take() else {
+            return self.perform(operation, timeout);
+        };
+        let process = self.process;
+        let call = || self.perform(operation.clone(), timeout);
+        let result = recorder.record::<P::Model>(process, &operation, call);
+        self.recorder = Some(recorder);
+        result
+    }
+
+    fn perform(
+        &mut self,
+        operation: <P::Model as Model>::Operation,
+        timeout: Duration,
+    ) -> Result<<P::Model as Model>::Answer, Error> {
         self.number += 1;
         let request = RequestOf::new(self.process, self.number, operation);
         let (started, mut error) = (Instant::now(), Error::Unreachable);
         let (mut asked, mut redirect, mut wake_at) = (None, None, Duration::ZERO);
+        self.network.resume(timeout)?;
         while started.elapsed() < timeout {
             self.network.flush();
             self.network.wait(wake_at.saturating_sub(started.elapsed()))?;
@@ -85,7 +114,7 @@ impl<P: Deployable> Client<P> {
                     self.chooser.ask::<P>(&self.config, request.clone(), wall_clock());
                 let to = redirect.unwrap_or(to);
                 self.chooser.last = None;
-                if self.network.is_connected(to) {
+                if self.network.is_ready(to) {
                     self.network.send(to, &encode(&message));
                     (asked, wake_at, error) = (Some(to), timeout, Error::Unknown);
                 } else {

@@ -1,6 +1,7 @@
 //! The command line of a deployed protocol.
 
-use crate::{Client, Deployable, Error, invalid, peers::Peers, server::Server, tcp::Tcp};
+use crate::server::{Server, Storage};
+use crate::{Client, Deployable, Error, invalid, peers::Peers, tcp::Tcp};
 use clap::Parser;
 use serde_json::json;
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -8,7 +9,7 @@ use squall_engine::units::Span;
 use std::io::{self, BufRead, Write};
 use std::process::{self, ExitCode, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::{net::SocketAddr, path::PathBuf, sync::Arc, thread, time::Duration};
+use std::{net::SocketAddr, path::Path, path::PathBuf, sync::Arc, thread, time::Duration};
 
 /// Runs a protocol's nodes as real processes, without authentication or encryption.
 #[derive(Parser)]
@@ -21,9 +22,19 @@ struct Args {
     /// The parent of the nodes' data directories; by default `data`, or none for `maelstrom`.
     #[arg(long, global = true, value_name = "DIR")]
     data: Option<PathBuf>,
+    /// Refuse to start a node that has no data directory, instead of creating one.
+    #[arg(long, global = true)]
+    require_data: bool,
     /// A TOML file with the keys of a scenario's `[config]`.
     #[arg(long, global = true, value_name = "FILE")]
     config: Option<PathBuf>,
+}
+
+impl Args {
+    fn storage(&self) -> Storage<'_> {
+        let parent = self.data.as_deref().unwrap_or(Path::new("data"));
+        Storage { parent, must_exist: self.require_data }
+    }
 }
 
 #[derive(clap::Subcommand)]
@@ -49,20 +60,25 @@ enum Command {
         /// How long to wait for the result.
         #[arg(long, default_value = "5s")]
         timeout: Span,
+        /// Append the operation and its outcome to a history for `squall check`.
+        #[arg(long, value_name = "FILE")]
+        history: Option<PathBuf>,
     },
     /// Run one node of Maelstrom's workload lin-kv, on standard input and output.
     Maelstrom,
 }
 
 /// Runs the command line: `cluster`, `node`, `call` or `maelstrom`. The exit code is 2 for bad
-/// input, 4 if an operation's outcome is unknown, and 1 for any other failure.
+/// input, 4 if an operation may have taken effect, and 1 for any other failure.
 #[must_use]
 pub fn main<P: Deployable>() -> ExitCode {
-    run::<P>(&Args::parse()).unwrap_or_else(|error| {
+    let args = Args::parse();
+    run::<P>(&args).unwrap_or_else(|error| {
         eprintln!("error: {error}");
+        let is_call = matches!(args.command, Command::Call { .. });
         ExitCode::from(match error {
             Error::Invalid(_) => 2,
-            Error::Unknown => 4,
+            _ if is_call && !error.had_no_effect() => 4,
             _ => 1,
         })
     })
@@ -79,16 +95,22 @@ fn run<P: Deployable>(args: &Args) -> Result<ExitCode, Error> {
         Command::Cluster => {
             return run_cluster(args, &Peers::parse::<P>(&args.peers, &config)?, &stop);
         }
-        Command::Maelstrom => crate::maelstrom::serve::<P>(&config, args.data.as_deref())?,
+        Command::Maelstrom => {
+            let has_storage = args.data.is_some() || args.require_data;
+            crate::maelstrom::serve::<P>(&config, has_storage.then(|| args.storage()))?;
+        }
         Command::Node { name, listen, disk_lost, attached } => {
             let peers = Peers::parse::<P>(&args.peers, &config)?;
             let id = peers.roster.find(name).filter(|id| !id.is_client());
             let id =
                 id.ok_or_else(|| invalid(name, format!("not a node of {}", peers.identity)))?;
-            let address = listen.unwrap_or(peers.addresses[id.index()]);
+            let own = &peers.addresses[id.index()];
+            let address = listen.map_or(own.resolved.clone(), Ok).map_err(|error| {
+                invalid(&own.text, format!("{error}; {name} needs this address, or --listen"))
+            })?;
             let mut tcp = Tcp::new(&peers, id, Some(address)).map_err(|it| invalid(address, it))?;
-            let data = args.data.as_deref().or(Some("data".as_ref()));
-            let server = Server::<P>::boot((&peers, id), &config, data, *disk_lost, &mut tcp)?;
+            let storage = Some(args.storage());
+            let server = Server::<P>::boot((&peers, id), &config, storage, *disk_lost, &mut tcp)?;
             stop_on_signals(&stop)?;
             if *attached {
                 let stop = stop.clone();
@@ -97,16 +119,22 @@ fn run<P: Deployable>(args: &Args) -> Result<ExitCode, Error> {
                     stop.store(true, Ordering::Relaxed);
                 });
             }
-            println!("{name} listens on {address} (pid {})", process::id());
+            let storage = server.describe_storage();
+            println!("{name} listens on {address} (pid {}), and {storage}", process::id());
             server.run(&stop)?;
         }
-        Command::Call { operation: text, timeout } => {
+        Command::Call { operation: text, timeout, history } => {
             let is_name = text.starts_with(char::is_alphabetic) && text != "null";
             let text = if is_name { &json!(text).to_string() } else { text };
             let operation =
                 serde_json::from_str(text).map_err(|it| invalid("the operation", it))?;
             let timeout = Duration::from_nanos(timeout.as_nanos());
-            println!("{}", json!(Client::<P>::new(&args.peers, config)?.call(operation, timeout)?));
+            let mut client = Client::<P>::new(&args.peers, config)?;
+            if let Some(path) = history {
+                client.record_history(path)?;
+            }
+            let answer = client.call(operation, timeout)?;
+            writeln!(io::stdout(), "{}", json!(answer))?;
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -129,6 +157,7 @@ fn run_cluster(args: &Args, peers: &Peers, stop: &Arc<AtomicBool>) -> Result<Exi
         for (flag, path) in [("--data", &args.data), ("--config", &args.config)] {
             command.args(path.iter().flat_map(|path| [flag.as_ref(), path.as_os_str()]));
         }
+        command.args(args.require_data.then_some("--require-data"));
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         inputs.push(child.stdin.take());
         let output = io::BufReader::new(child.stdout.take().expect("the output is piped"));

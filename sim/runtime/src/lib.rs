@@ -3,13 +3,16 @@
 
 #![allow(clippy::disallowed_methods, reason = "this crate runs nodes outside the simulation")]
 
+mod address;
 mod client;
 mod command;
+mod history;
 mod journal;
 mod maelstrom;
 mod peers;
 mod server;
 mod tcp;
+mod warnings;
 
 pub use client::Client;
 pub use command::main;
@@ -36,7 +39,9 @@ pub enum Error {
     #[error(transparent)]
     Io(#[from] std::io::Error),
     /// The operation was never sent.
-    #[error("no node was reached; check that the cluster runs, with the same peers")]
+    #[error(
+        "no node was reached; check that the cluster runs, with the same peers, and is not full"
+    )]
     Unreachable,
     /// The operation did not take effect, and never will.
     #[error("the operation failed, and had no effect")]
@@ -44,6 +49,13 @@ pub enum Error {
     /// The operation may or may not take effect.
     #[error("the outcome of the operation is unknown")]
     Unknown,
+}
+
+impl Error {
+    /// Whether an operation that ended with this error is known never to take effect.
+    fn had_no_effect(&self) -> bool {
+        matches!(self, Error::Failed | Error::Unreachable)
+    }
 }
 
 fn invalid(subject: impl std::fmt::Display, problem: impl std::fmt::Display) -> Error {

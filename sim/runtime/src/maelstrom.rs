@@ -2,7 +2,7 @@
 //!
 //! The process of node `i` also hosts client `i`, which makes the requests of Maelstrom's clients.
 
-use crate::server::{Event, Network, Server};
+use crate::server::{Event, Network, Server, Storage};
 use crate::{Deployable, Error, client::new_process, decode, encode, invalid, peers::Peers};
 use serde_json::{Value, from_value, json};
 use squall_check::{Kv, KvAnswer};
@@ -12,7 +12,7 @@ use squall_engine::{ids::NodeId, scenario::tables::Nodes};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
-use std::{any::TypeId, io, path::Path, time::Duration};
+use std::{any::TypeId, io, time::Duration};
 
 const REQUESTS_MAX: u32 = 16;
 
@@ -35,7 +35,10 @@ struct Maelstrom<'a, P: Deployable> {
     output: Vec<Value>,
 }
 
-pub(crate) fn serve<P: Deployable>(config: &P::Config, data: Option<&Path>) -> Result<(), Error> {
+pub(crate) fn serve<P: Deployable>(
+    config: &P::Config,
+    storage: Option<Storage<'_>>,
+) -> Result<(), Error> {
     let stop = &AtomicBool::new(false);
     let is_kv = TypeId::of::<P::Model>() == TypeId::of::<Kv>();
     if !is_kv || P::LINKS == Links::Stream || !P::KINDS.is_empty() {
@@ -56,7 +59,10 @@ pub(crate) fn serve<P: Deployable>(config: &P::Config, data: Option<&Path>) -> R
     let output = vec![response(&init, json!({"type": "init_ok"}))];
     let mut network =
         Maelstrom::<P> { config, stop, names, client, chooser, calls, input, events, output };
-    Server::<P>::boot((&peers, NodeId::node(index)), config, data, false, &mut network)?.run(stop)
+    let id = NodeId::node(index);
+    let server = Server::<P>::boot((&peers, id), config, storage, false, &mut network)?;
+    eprintln!("{id} {}", server.describe_storage());
+    server.run(stop)
 }
 
 fn response(request: &Value, mut body: Value) -> Value {

@@ -1,15 +1,16 @@
 //! The nodes of a cluster and their addresses.
 
+use crate::address::{Address, AddressError};
 use crate::{Error, invalid};
 use squall_engine::scenario::tables::{Cluster, Nodes};
-use squall_engine::{protocol::Protocol, scenario::Roster};
-use std::{collections::BTreeMap, net::SocketAddr, net::ToSocketAddrs};
+use squall_engine::{ids::NodeId, protocol::Protocol, scenario::Roster};
+use std::collections::BTreeMap;
 
 #[derive(Clone)]
 pub(crate) struct Peers {
     pub(crate) roster: Roster,
     /// Indexed by node.
-    pub(crate) addresses: Vec<SocketAddr>,
+    pub(crate) addresses: Vec<Address>,
     /// The protocol and the node names, on which connections and data directories must agree.
     pub(crate) identity: String,
 }
@@ -30,7 +31,8 @@ impl Peers {
 
     /// Parses a comma-separated list of `[KIND=]HOST:PORT`.
     pub(crate) fn parse<P: Protocol>(list: &str, config: &P::Config) -> Result<Peers, Error> {
-        let (mut entries, mut counts) = (Vec::new(), BTreeMap::new());
+        let mut entries: Vec<(&str, Address)> = Vec::new();
+        let mut counts = BTreeMap::new();
         for entry in list.split(',') {
             let refuse = |problem: &str| invalid(format!("`{entry}` in --peers"), problem);
             let (kind, address) = entry.split_once('=').unwrap_or(("node", entry));
@@ -38,10 +40,9 @@ impl Peers {
             if !kinds.contains(&kind) && !P::KINDS_FREE {
                 return Err(refuse(&format!("expected KIND=HOST:PORT, with a kind in {kinds:?}")));
             }
-            let mut found = address.to_socket_addrs().map_err(|it| refuse(&it.to_string()))?;
-            let address = found.next().ok_or_else(|| refuse("the host has no address"))?;
-            if address.port() == 0 || entries.iter().any(|(_, other)| *other == address) {
-                return Err(refuse("each node needs a port of its own"));
+            let address = Address::parse(address).map_err(|error| refuse(&error.to_string()))?;
+            if entries.iter().any(|(_, other)| other.is_same_as(&address)) {
+                return Err(refuse(&AddressError::Port.to_string()));
             }
             entries.push((kind, address));
             *counts.entry(kind.to_string()).or_default() += 1;
@@ -50,8 +51,13 @@ impl Peers {
         let nodes = if list.contains('=') { Nodes::Kinds(counts) } else { count };
         let mut peers = Peers::new::<P>(nodes, config)?;
         for kind in peers.roster.kinds() {
-            peers.addresses.extend(entries.iter().filter(|it| it.0 == kind).map(|it| it.1));
+            let members = entries.iter().filter(|(member_kind, _)| *member_kind == kind);
+            peers.addresses.extend(members.map(|(_, address)| address.clone()));
         }
         Ok(peers)
+    }
+
+    pub(crate) fn contains(&self, id: NodeId) -> bool {
+        !id.is_client() && id.index() < self.addresses.len()
     }
 }

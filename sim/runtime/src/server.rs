@@ -3,7 +3,7 @@
 //! Invariant: from a handler's blocking sync until that sync is durable, the network is not
 //! flushed. To its peers, the node thus behaves as if the handler had blocked.
 
-use crate::journal::{Journal, Metadata};
+use crate::journal::{Contents, Journal, Metadata};
 use crate::{Deployable, Error, decode, encode, invalid, peers::Peers, random, wall_clock};
 use squall_engine::effect::{Effect, PlainEffect};
 use squall_engine::host::{Input, MessageOf, TimerOf};
@@ -40,6 +40,14 @@ pub(crate) trait Network {
     }
 }
 
+/// Where a node keeps its files.
+#[derive(Clone, Copy)]
+pub(crate) struct Storage<'a> {
+    /// The parent of the node's data directory.
+    pub(crate) parent: &'a Path,
+    pub(crate) must_exist: bool,
+}
+
 /// When a timer is due, and a sequence number that breaks ties.
 type Deadline = (LocalTime, u64);
 
@@ -67,20 +75,23 @@ pub(crate) struct Server<'a, P: Deployable> {
 }
 
 impl<'a, P: Deployable> Server<'a, P> {
-    /// Recovers a node from its directory in `data`. Without `data`, its files are only in memory.
+    /// Recovers a node from its data directory. Without `storage`, its files are only in memory.
     pub(crate) fn boot(
         (peers, id): (&'a Peers, NodeId),
         config: &P::Config,
-        data: Option<&Path>,
+        storage: Option<Storage<'_>>,
         disk_lost: bool,
         network: &'a mut dyn Network,
     ) -> Result<Self, Error> {
         let name = peers.roster.name(id);
-        let path = data.unwrap_or(Path::new("")).join(&name);
-        let (journal, mut metadata, changes) = match data.map(|_| Journal::open(&path)) {
-            Some(Ok((journal, metadata, changes))) => (Some(journal), metadata, changes),
-            Some(Err(error)) => return Err(invalid(path.display(), error)),
-            None => Default::default(),
+        let path = storage.map_or(Path::new(""), |storage| storage.parent).join(&name);
+        let (journal, Contents { mut metadata, changes, .. }) = match storage {
+            Some(storage) => {
+                let (journal, contents) = Journal::open(&path, storage.must_exist)
+                    .map_err(|error| invalid(path.display(), error))?;
+                (Some(journal), contents)
+            }
+            None => (None, Contents::default()),
         };
         let owner = format!("{name} of {}", peers.identity);
         if metadata.boots > 0 && metadata.owner != owner {
@@ -89,6 +100,11 @@ impl<'a, P: Deployable> Server<'a, P> {
         }
         let mut node = EmbeddedNode::new(&peers.roster, id, random(), &changes)
             .ok_or_else(|| invalid(path.display(), "the journal has an unknown format"))?;
+        if let Some(journal) = &journal {
+            journal.back_up_if_torn().map_err(|error| {
+                Error::Stopped(format!("cannot copy the journal in {}: {error}", path.display()))
+            })?;
+        }
         metadata.disk_lost |= disk_lost;
         node.boot(config, metadata.boots, metadata.disk_lost);
         let clock = LocalTime::from_nanos(metadata.clock.max(wall_clock().as_nanos()));
@@ -113,6 +129,11 @@ impl<'a, P: Deployable> Server<'a, P> {
         };
         server.commit()?;
         Ok(server)
+    }
+
+    /// Says where the data directory is, and whether the boot created it.
+    pub(crate) fn describe_storage(&self) -> String {
+        self.journal.as_ref().map_or("keeps its files in memory".to_string(), Journal::describe)
     }
 
     /// Runs the node until it halts, or has shut down after `stop` was set.

@@ -2,10 +2,13 @@
 
 #![allow(clippy::disallowed_methods, reason = "these tests run outside the simulation")]
 
+mod client;
+mod network;
 mod pair;
 mod relay;
 mod released;
 mod socket;
+mod storage;
 
 use libtest_mimic::{Arguments, Trial};
 use pair::{PROTOCOL_VARIABLE, Pair};
@@ -14,25 +17,6 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, ExitCode, Stdio};
 use std::{env, fs};
-
-fn journal_survives_kill_and_torn_tail_but_refuses_corruption(pair: &mut Pair) {
-    pair.restart();
-    for value in [1, 2500, 7] {
-        pair.expect(&format!(r#"call {{"write":{value}}}"#), 0, &format!(":{value}}}"));
-    }
-    pair.kill();
-    let path = pair.data.join("n1/journal");
-    let mut bytes = fs::read(&path).unwrap();
-    fs::write(&path, &bytes[..bytes.len() - 1]).unwrap();
-    pair.restart();
-    pair.restart();
-    pair.expect("call read", 0, ":2500}");
-    pair.kill();
-    let middle = bytes.len() / 2;
-    bytes[middle] ^= 1;
-    fs::write(&path, bytes).unwrap();
-    pair.expect("node n1 --listen 127.0.0.1:0", 2, "the journal is corrupt");
-}
 
 fn node_outlives_malformed_frames_but_not_a_failed_assertion(pair: &mut Pair) {
     pair.restart();
@@ -96,11 +80,22 @@ fn main() -> ExitCode {
         Err(_) => {}
     }
     let trials = vec![
-        trial(journal_survives_kill_and_torn_tail_but_refuses_corruption),
         trial(node_outlives_malformed_frames_but_not_a_failed_assertion),
         trial(journal_and_queues_stay_bounded),
         trial(cluster_ends_only_after_its_nodes),
         trial(bad_input_is_refused),
+        trial(client::idle_client_reconnects_before_it_sends),
+        trial(client::exit_code_one_means_no_effect),
+        trial(client::history_of_several_clients_reveals_a_lost_disk),
+        trial(network::clients_and_silent_connections_cannot_lock_out_a_peer),
+        trial(network::incomplete_frames_of_all_clients_share_a_limit),
+        trial(network::queues_of_all_clients_share_a_limit),
+        trial(network::different_numbers_of_peers_are_reported_on_both_sides),
+        trial(network::different_orders_of_peers_are_reported_on_both_sides),
+        trial(network::node_starts_although_a_peer_is_unresolvable),
+        trial(storage::torn_record_is_dropped_with_warning_and_copy),
+        trial(storage::damage_to_synced_records_is_refused_and_left_unchanged),
+        trial(storage::directory_is_announced_and_can_be_required),
         trial(released::data_directory_opens_whole),
         trial(released::messages_keep_their_bytes),
     ];
