@@ -64,7 +64,7 @@ pub(crate) struct Tcp {
     connections: BTreeMap<Token, Connection>,
     last_token: Token,
     queues: BTreeMap<NodeId, Queue>,
-    /// An upper bound on the bytes in clients' queues, which is corrected when it exceeds the limit.
+    /// An upper bound on the bytes in clients' queues. It is corrected when it exceeds the limit.
     client_queue_bytes: usize,
     events: VecDeque<Event>,
     /// The peers with a `Closed` in `events`. Messages to them belong to the broken session.
