@@ -7,37 +7,23 @@
 //! A binary that offers these protocols must call [`take_part`] at the start of `main`, because the
 //! tracer is a second process of the same executable.
 
-mod address;
 mod assertions;
+mod base;
 mod client;
-mod copy;
-mod doctor;
-mod executable;
+mod experiments;
 mod external;
+mod files;
 mod health;
-mod history;
 mod host;
-mod http1;
-mod image;
-mod log_patterns;
 pub mod maelstrom;
-mod mounts;
-mod needs;
-mod placeholders;
 mod preview;
 mod process;
-mod project;
-mod race_reports;
-mod redirect;
 mod requests;
 mod rollout;
-mod sanitizers;
 mod server;
 mod subject;
-mod test_templates;
-mod transcript;
 mod validate;
-mod validate_commands;
+mod wire;
 mod workloads;
 
 pub use config::released::{Config, Program as ProgramConfig, Ready};

@@ -4,7 +4,7 @@ use crate::host::console::OutputStyle;
 use crate::output::formatting::{
     format_count, format_duration, format_number, to_single_line, truncate_middle,
 };
-use crate::output::verdict::{
+use crate::output::table::{
     LABEL_WIDTH, align_columns, format_paragraph, format_row, prefix_with_label,
     remove_empty_columns,
 };

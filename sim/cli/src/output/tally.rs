@@ -5,9 +5,10 @@ use crate::host::exit::Exit;
 use crate::output::formatting::{format_count, format_duration, format_number};
 use crate::output::json::{VERSION, distribution_to_json, with_crashes};
 use crate::output::observations::{format_observations, with_observations};
+use crate::output::table::{format_paragraph, format_row};
 use crate::output::verdict::{
     DENIED_VERDICT, crash_items, format_client_errors, format_event_count, format_injected_faults,
-    format_operation_counts, format_paragraph, format_row, format_warning_hint,
+    format_operation_counts, format_warning_hint,
 };
 use serde_json::{Value, json};
 use squall_engine::scenario::Waiver;

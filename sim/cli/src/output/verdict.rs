@@ -6,10 +6,12 @@ use crate::host::console::OutputStyle;
 use crate::output::checked_measure::{checked_item, checked_latency};
 use crate::output::formatting::{
     format_count, format_distribution, format_duration, format_fault_count, format_node_count,
-    format_number, format_rate, format_ratio, wrap_list,
+    format_number, format_rate, format_ratio,
 };
 use crate::output::observations::format_observations;
+use crate::output::phases::{PER_NODE_MESSAGE_RATE, format_phases, is_client_measure};
 use crate::output::program_logs::ProgramLogs;
+use crate::output::table::{LABEL_WIDTH, format_paragraph, format_row, prefix_with_label};
 use squall_config::programs::Config;
 use squall_engine::fault_points::FaultPointStats;
 use squall_engine::measure::Distribution;
@@ -20,8 +22,8 @@ use squall_engine::scenario::fault::Fault;
 use squall_engine::scenario::protocol_info::ISOLATION;
 use squall_engine::scenario::tables::{Cluster, Consistency, Isolation, Nodes};
 use squall_engine::sim::{
-    CrashLosses, DerivedValue, ErrorCounts, Injection, MeasureStats, PhaseStats, Progress, Stats,
-    Tally, Violation,
+    CrashLosses, DerivedValue, ErrorCounts, Injection, MeasureStats, Progress, Stats, Tally,
+    Violation,
 };
 use squall_engine::subject::Subject;
 use squall_explore::bound_chart::format_bound_chart;
@@ -29,7 +31,7 @@ use squall_explore::comparison::{format_differences, format_steps};
 use squall_explore::repro::Origin;
 use squall_explore::shrink::SettingChange;
 use squall_explore::story::Story;
-use squall_explore::text::{to_single_line, truncate_middle, wrap_words};
+use squall_explore::text::{to_single_line, truncate_middle};
 use squall_explore::{FinishedRun, ObservationTotals, RunVerdict};
 use std::collections::BTreeMap;
 
@@ -39,8 +41,6 @@ pub(crate) const EXCERPT_LEGEND: &str = "(> the key event, * other evidence, <- 
 /// The verdict of runs that would have succeeded without `checks.deny`.
 pub(crate) const DENIED_VERDICT: &str = "failed by a denied warning";
 
-/// Width of the label column, in characters.
-pub(super) const LABEL_WIDTH: usize = 12;
 /// Maximum width of a program's log line, in characters.
 const MAX_LOG_LINE_WIDTH: usize = 400;
 
@@ -322,41 +322,6 @@ fn detail_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
     rows.push(("events", event_items(run)));
     rows.retain(|(_, items)| !items.is_empty());
     rows
-}
-
-/// Formats the per-phase statistics table with its row label.
-fn format_phases(stats: &Stats, paint: OutputStyle) -> Vec<String> {
-    let width = paint.max_width().saturating_sub(LABEL_WIDTH + 2);
-    let label = |index: usize| if index == 0 { "phases" } else { "" };
-    let line = |(index, line): (usize, &String)| {
-        let label = format!("{:<LABEL_WIDTH$}", label(index));
-        let line = if index == 0 { paint.dim(line) } else { line.clone() };
-        format!("  {}{line}", paint.dim(&label))
-    };
-    format_phase_table(stats, width).iter().enumerate().map(line).collect()
-}
-
-/// Formats a labelled list, wrapping long lists so that they align with the first item.
-pub(crate) fn format_row(label: &str, items: &[String], paint: OutputStyle) -> Vec<String> {
-    prefix_with_label(label, &wrap_list(items, paint.wrap_width() - LABEL_WIDTH - 2), paint)
-}
-
-/// Formats a labelled paragraph of wrapped text.
-pub(crate) fn format_paragraph(label: &str, text: &str, paint: OutputStyle) -> Vec<String> {
-    prefix_with_label(
-        label,
-        &wrap_words(text, paint.max_width().saturating_sub(LABEL_WIDTH + 2)),
-        paint,
-    )
-}
-
-pub(super) fn prefix_with_label(label: &str, lines: &[String], paint: OutputStyle) -> Vec<String> {
-    let label = |index: usize| if index == 0 { label } else { "" };
-    let line = |(index, line): (usize, &String)| {
-        let label = format!("{:<LABEL_WIDTH$}", label(index));
-        format!("  {}{line}", paint.dim(&label))
-    };
-    lines.iter().enumerate().map(line).collect()
 }
 
 /// Lists each fault point that fired, with how often it fired and how often it was reached.
@@ -665,97 +630,6 @@ fn count_by_kind(injections: &[&Injection], has_node_crashes: bool) -> Vec<Strin
     kinds.into_iter().map(format).collect()
 }
 
-/// The columns that every phase table has, after the phase name.
-const FIXED_COLUMNS: [&str; 6] = ["from", "p50", "p90", "p99", "p99.9", "max"];
-
-/// A built-in metric that is hidden unless the scenario requests it.
-const PER_NODE_MESSAGE_RATE: &str = "messages-per-node-per-second";
-
-/// The columns to drop, in this order, if the terminal is too narrow.
-const OPTIONAL_COLUMNS: [&str; 3] = ["p99.9", "p90", "throughput"];
-
-/// Formats the per-phase statistics table. Returns no lines if the run has no phases.
-fn format_phase_table(stats: &Stats, max_width: usize) -> Vec<String> {
-    if stats.phases.is_empty() {
-        return Vec::new();
-    }
-    let [from, latencies @ ..] = FIXED_COLUMNS;
-    let is_shown = |index: &usize| {
-        let measure = &stats.derived[*index];
-        let is_relevant = (is_client_measure(&measure.name) && stats.called > 0)
-            || has_nonzero_value(stats, *index);
-        measure.asked || (is_relevant && measure.name != PER_NODE_MESSAGE_RATE)
-    };
-    let measure_indices: Vec<usize> = (0..stats.derived.len()).filter(is_shown).collect();
-    let names = measure_indices.iter().map(|index| stats.derived[*index].name.as_str());
-    let header: Vec<String> =
-        ["phase", from].into_iter().chain(names).chain(latencies).map(str::to_string).collect();
-    let mut rows = vec![header];
-    rows.extend(stats.phases.iter().map(|phase| format_phase_row(phase, &measure_indices)));
-    remove_empty_columns(&mut rows);
-    // The names and start times of the phases alone say nothing about the run.
-    if rows[0].len() <= 2 {
-        return Vec::new();
-    }
-    fit_table_to_width(rows, max_width)
-}
-
-/// Removes the columns that have only placeholders below their heading.
-pub(super) fn remove_empty_columns(rows: &mut [Vec<String>]) {
-    for column in (0..rows[0].len()).rev() {
-        if rows[1..].iter().all(|row| row[column] == "-") {
-            rows.iter_mut().for_each(|row| drop(row.remove(column)));
-        }
-    }
-}
-
-/// Formats a table, dropping optional columns while the table is wider than `max_width`.
-fn fit_table_to_width(mut rows: Vec<Vec<String>>, max_width: usize) -> Vec<String> {
-    let mut lines = align_columns(&rows, &|column| column == 0);
-    for optional in OPTIONAL_COLUMNS {
-        let column = rows[0].iter().position(|name| name == optional);
-        if let Some(column) = column.filter(|_| lines[0].chars().count() > max_width) {
-            rows.iter_mut().for_each(|row| drop(row.remove(column)));
-            lines = align_columns(&rows, &|column| column == 0);
-        }
-    }
-    lines
-}
-
-fn is_client_measure(name: &str) -> bool {
-    ["throughput", "goodput"].contains(&name)
-}
-
-fn has_nonzero_value(stats: &Stats, index: usize) -> bool {
-    stats.phases.iter().any(|phase| phase.derived[index].is_some_and(|value| value.raw > 0))
-}
-
-fn format_phase_row(phase: &PhaseStats, measure_indices: &[usize]) -> Vec<String> {
-    let placeholder = || "-".to_string();
-    let mut cells = vec![phase.name.clone(), format_duration(phase.from.as_nanos())];
-    let value =
-        |index: &usize| phase.derived[*index].map_or_else(placeholder, |value| value.to_string());
-    cells.extend(measure_indices.iter().map(value));
-    let quantiles = [500, 900, 990, 999, 1000];
-    let latency =
-        |per_mille| phase.latency.quantile(per_mille).map_or_else(placeholder, format_duration);
-    cells.extend(quantiles.map(latency));
-    cells
-}
-
-/// Aligns cells in columns: to the left if `is_text` holds for the column, and else to the right.
-pub(super) fn align_columns(rows: &[Vec<String>], is_text: &dyn Fn(usize) -> bool) -> Vec<String> {
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
-    let widths: Vec<usize> = (0..rows[0].len()).map(|column| width(column).unwrap_or(0)).collect();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths).enumerate().map(|(column, (cell, width))| {
-            if is_text(column) { format!("{cell:<width$}") } else { format!("{cell:>width$}") }
-        });
-        cells.collect::<Vec<String>>().join("  ")
-    };
-    rows.iter().map(line).collect()
-}
-
 /// Formats each derived metric as a list item, such as `goodput 758.2/s`. If the scenario bounds a
 /// metric for only part of the run, shows the value for that part.
 fn derived_measure_items(outcome: &Outcome) -> Vec<String> {
@@ -789,21 +663,4 @@ fn per_node_items(stats: &Stats) -> Vec<String> {
         Some(format!("{} from {low} ({}) to {high} ({})", measure.name, min.0, max.0))
     };
     per_node.filter_map(item).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn narrow_table_drops_optional_columns() {
-        let row = |cells: [&str; 5]| cells.map(str::to_string).to_vec();
-        let rows = vec![
-            row(["phase", "throughput", "p90", "p99", "p99.9"]),
-            row(["calm", "9.5/s", "16 ms", "25 ms", "30 ms"]),
-        ];
-        let columns =
-            |max_width| fit_table_to_width(rows.clone(), max_width)[0].split_whitespace().count();
-        assert_eq!([columns(usize::MAX), columns(37), columns(30), columns(0)], [5, 4, 3, 2]);
-    }
 }

@@ -2,7 +2,7 @@
 
 use super::schema::generate_text;
 use super::{Endpoint, Field, Shape, to_name};
-use crate::compose::read_text;
+use crate::yaml::read_text;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use prost_reflect::prost::Message;
 use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto};

@@ -1,8 +1,8 @@
 //! Loads the entries of `config.api`, and finds the service that each describes.
 
 use super::{Args, Endpoint, Reply, System, openapi, protobuf, to_unused};
-use crate::compose::{parse_as_json, read_text};
 use crate::programs::{Config, Declaration, Declarations, expand, split_url};
+use crate::yaml::{parse_as_json, read_text};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 

@@ -4,8 +4,8 @@ use super::links::{Producer, propose};
 use super::requests::{STYLES, Writer};
 use super::trial::Sample;
 use super::{Endpoint, Protos, openapi, protobuf};
-use crate::compose::parse_as_json;
 use crate::programs::{Argument, expand, plain_text};
+use crate::yaml::parse_as_json;
 use serde_json::json;
 use std::collections::BTreeMap;
 

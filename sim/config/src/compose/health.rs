@@ -1,8 +1,7 @@
 //! Translates health checks into conditions of readiness.
 
 use super::ComposeError;
-use super::source::Remarks;
-use super::yaml::{Fields, Node, Value};
+use crate::yaml::{Fields, Node, Remarks, Value};
 use std::time::Duration;
 
 /// Docker's default for `interval` and `timeout`.

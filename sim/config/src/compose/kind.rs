@@ -3,10 +3,9 @@
 use super::health::{HealthCheck, Probe};
 use super::names::Names;
 use super::service::{Condition, Service};
-use super::source::Remarks;
 use super::volumes::Source;
-use super::yaml::{Node, Value};
 use crate::programs::rollout::{UpdateConfig, UpdateOrder};
+use crate::yaml::{Node, Remarks, Value};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

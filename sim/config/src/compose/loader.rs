@@ -3,9 +3,8 @@
 
 use super::ComposeError;
 use super::merge::{PathBase, apply_resets, clean, expand_text, merge, normalize_service};
-use super::source::{Expansion, Location, Remarks, read_text};
 use super::variables::Variables;
-use super::yaml::{self, Node, Value};
+use crate::yaml::{self, Expansion, Location, Node, Remarks, Value, read_text};
 use std::path::{Path, PathBuf};
 
 /// The file names that Compose looks for by default. Override files apply only to these.

@@ -4,8 +4,8 @@ use super::health::{Probe, as_http_probe, script_of};
 use super::kind::Launch;
 use super::local_programs::{self, Image, Preparation};
 use super::service::Service;
-use super::source::Remarks;
 use super::volumes::{Mount, Source, rewrite_paths};
+use crate::yaml::Remarks;
 
 /// The command of a service on this machine.
 struct LocalCommand {

@@ -5,7 +5,7 @@
 
 use super::ComposeError;
 use super::volumes;
-use super::yaml::{Node, Value};
+use crate::yaml::{Node, Value};
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 

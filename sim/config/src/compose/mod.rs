@@ -13,18 +13,15 @@ mod names;
 mod network;
 mod render;
 mod rollout;
-mod scalars;
 mod service;
-mod source;
 mod variables;
 mod volumes;
 mod words;
-mod yaml;
 
+pub use crate::yaml::{ComposeError, Location, Remarks, parse_as_json, read_text};
 pub use render::comment;
-pub use source::{ComposeError, Location, Remarks, read_text};
-pub use yaml::parse_as_json;
 
+use crate::yaml::{self, Node, Value};
 use health::Probe;
 use loader::Project;
 use names::Names;
@@ -32,7 +29,6 @@ use service::{Condition, Service};
 use squall_engine::scenario::error::closest_match;
 use std::collections::BTreeSet;
 use std::path::Path;
-use yaml::{Node, Value};
 
 const DEFAULTS: &str = include_str!("defaults.yaml.txt");
 /// The comments of generated scenarios, each with the key that it explains.

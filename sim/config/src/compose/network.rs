@@ -2,8 +2,7 @@
 
 use super::ComposeError;
 use super::service::Service;
-use super::source::{Location, Remarks};
-use super::yaml::{Fields, Node, Value};
+use crate::yaml::{Fields, Location, Node, Remarks, Value};
 use std::net::Ipv4Addr;
 
 #[derive(Debug, Default)]

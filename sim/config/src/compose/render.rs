@@ -1,8 +1,7 @@
 //! Formats a tree as TOML, and records where each line comes from.
 
-use super::source::Location;
-use super::yaml::{Node, Value};
 use crate::toml::{format_key as key, quote};
+use crate::yaml::{Location, Node, Value};
 
 /// The tables under a program that are written as dotted keys, such as `environment.NAME = ...`.
 const DOTTED_TABLES: [&str; 4] = ["environment", "copy", "mounts", "files"];

@@ -1,8 +1,8 @@
 //! The defaults of a Compose project that has `config.rollout`.
 
 use super::service::Service;
-use super::yaml::{Node, Value};
 use crate::programs::rollout::{UpdateOrder, list_entries, split_entry};
+use crate::yaml::{Node, Value};
 
 /// The time before a rollout, its pause before a rollback, and the calm, in seconds.
 const FIXED_SECONDS: u64 = 16;

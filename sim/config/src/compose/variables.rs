@@ -1,8 +1,7 @@
 //! Interpolates `${VARIABLE}` as Compose does, and reads `.env` files.
 
 use super::ComposeError;
-use super::source::{Expansion, Location, Remarks, read_text};
-use super::yaml::{Node, Value};
+use crate::yaml::{Expansion, Location, Node, Remarks, Value, read_text};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;

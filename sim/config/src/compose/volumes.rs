@@ -4,9 +4,8 @@ use super::ComposeError;
 use super::loader::Project;
 use super::merge::PathBase;
 use super::service::Service;
-use super::source::Location;
-use super::yaml::{Fields, Node, Value};
 use crate::programs::rollout::UpdateOrder;
+use crate::yaml::{Fields, Location, Node, Value};
 use std::collections::BTreeMap;
 
 const HONOURED_TMPFS_OPTIONS: [&str; 6] = ["rw", "ro", "exec", "nosuid", "nodev", "mode=1777"];

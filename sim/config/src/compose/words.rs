@@ -2,8 +2,7 @@
 //! and an operator such as `&&` ends the command.
 
 use super::ComposeError;
-use super::source::Remarks;
-use super::yaml::{Node, Value};
+use crate::yaml::{Node, Remarks, Value};
 
 /// Reads `command` or `entrypoint`.
 pub(super) fn read(node: Node, remarks: &mut Remarks) -> Result<Vec<String>, ComposeError> {

@@ -53,6 +53,26 @@ impl FirstFailure {
     }
 }
 
+/// A violation that is found after the engine's run has ended.
+pub(crate) struct LateFailure {
+    pub(crate) property: &'static str,
+    /// The text by which sweeps group failures. If it is empty, they group by signature.
+    pub(crate) cause: String,
+    pub(crate) failure: PropertyFailure,
+}
+
+impl LateFailure {
+    pub(crate) fn apply(self, outcome: &mut Outcome) {
+        let (first, witnesses) = (FirstFailure::default(), self.failure.witnesses.clone());
+        first.record(&self.cause, self.failure);
+        first.update_outcome(self.property, outcome);
+        if let Ending::Violated(violation) = &mut outcome.ending {
+            (violation.witnesses, outcome.detected_late) = (witnesses, true);
+            outcome.cause.take_if(|cause| cause.is_empty());
+        }
+    }
+}
+
 /// Returns true if `status` belongs to the safety property `name`, and not to a program's assertion
 /// with the same name.
 pub(crate) fn is_property(status: &PropertyStatus, name: &str) -> bool {

@@ -1,16 +1,20 @@
 //! Evaluates the assertions that programs report through the Antithesis SDKs. This module provides
 //! the property `assertions`, per-assertion coverage and the `setup_complete` signal.
+//! [`log_patterns`] provides the property `logs`.
 
 mod failed;
 mod failure;
 mod json;
+pub(crate) mod log_patterns;
+mod race_reports;
 mod reader;
 mod record;
+pub(crate) mod sanitizers;
 
-pub(crate) use failure::{FirstFailure, is_property, warning};
+pub(crate) use failure::{FirstFailure, LateFailure, is_property, warning};
 
-use crate::log_patterns::LogPatterns;
 use failed::FailedAssertions;
+use log_patterns::LogPatterns;
 use reader::Reader;
 use record::{Assertion, Record};
 use squall::engine::class::FieldClass;

@@ -1,8 +1,7 @@
 //! A client for the JSON gateway of etcd 3. Reads are linearizable; compare-and-set is a
 //! transaction.
 
-use super::{BuiltInClient, Outcome, http};
-use crate::server::{Answer, Operation};
+use super::{Answer, BuiltInClient, Operation, Outcome, http};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use squall::prelude::{KvAnswer, KvOp};

@@ -1,8 +1,7 @@
 //! Parses complete HTTP/1 responses. Also has a client that only checks the status of `GET /`.
 
-use super::{BuiltInClient, Outcome};
-use crate::http1::{Decoder, Part};
-use crate::server::{Answer, Operation};
+use super::{Answer, BuiltInClient, Operation, Outcome};
+use crate::wire::http1::{Decoder, Part};
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 use squall::prelude::{KvAnswer, KvOp};
 use std::io::Read;

@@ -5,16 +5,12 @@
 mod etcd;
 pub(crate) mod grpc;
 pub(crate) mod http;
-mod lines;
+mod model;
 pub(crate) mod redis;
 
-use crate::config::Client;
-use crate::server::{Answer, Operation};
+pub use model::{Answer, Operation, Service};
 
-pub(crate) use lines::{
-    Line, LineModel, check_acknowledgement, encode_request, is_incomplete, parse as parse_line,
-    whole_number,
-};
+use crate::config::Client;
 
 /// The outcome of an operation, as decoded from the server's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

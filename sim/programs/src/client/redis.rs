@@ -1,8 +1,7 @@
 //! A Redis client (RESP2).
 
 use super::http::ParseError;
-use super::{BuiltInClient, Outcome};
-use crate::server::{Answer, Operation};
+use super::{Answer, BuiltInClient, Operation, Outcome};
 use serde_json::Value;
 use squall::models::{SetAnswer, SetOp};
 use squall::prelude::{KvAnswer, KvOp};

@@ -1,12 +1,12 @@
 //! One request of a route, from its connection to its result, with the redirects that it follows.
 
 use super::request::{Request, resolve_host};
-use crate::address::{PROBE_ADDRESS, probe_id};
+use crate::base::address::{PROBE_ADDRESS, probe_id};
 use crate::config::{Config, LOCAL_HOSTS, kind_of};
 use crate::host::Run;
-use crate::http1::{Decoder, Head, Part};
-use crate::redirect::{MAX_HOPS, Redirect};
 use crate::requests::{Connection, FailureKind, Side, Status};
+use crate::wire::http1::{Decoder, Head, Part};
+use crate::wire::redirect::{MAX_HOPS, Redirect};
 use squall::prelude::*;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response, TapEnd};
 
@@ -65,7 +65,7 @@ impl Attempt {
             inputs.push(Input::Client(id, ClientAction::Send(bytes)));
         }
         // Without a head, a plan of an earlier release sees neither redirects nor streams.
-        let decoder = run.compares_recovery.then(Decoder::for_responses);
+        let decoder = run.rules.compares_recovery.then(Decoder::for_responses);
         Attempt { id, hop, redirects: 0, sent, connection, prefix: Vec::new(), decoder, head: None }
     }
 

@@ -11,18 +11,17 @@ mod route;
 pub(crate) use request::validate;
 pub(crate) use route::{Origin, Route};
 
+use crate::base::recovery_limit;
 use crate::config::{Config, initial_nodes_of, kind_of};
 use crate::host::{Run, client_target};
 use attempt::{Context, Hop};
 use request::{Declared, Request};
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
-use squall::engine::scenario::tables::TimeLimit;
 use squall::prelude::*;
 use squall::sorted::VecSet;
 use squall_tracer::ipc::{Input, Response};
 
-const DEFAULT_RECOVERY: Span = Span::secs(60);
 const DEFAULT_TIMEOUT: Span = Span::secs(10);
 /// Faults wait until every route has worked once, but at most this long.
 const DISCOVERY: Span = Span::secs(30);
@@ -30,11 +29,6 @@ const DISCOVERY: Span = Span::secs(30);
 const POLL: Span = Span::millis(500);
 /// Limits how long a run is extended for the routes' verdicts, in case a node reboots forever.
 const MAX_EXTRA_WAIT: Span = Span::secs(600);
-
-/// Returns how long routes and ordinary tests may keep failing after the faults. `None` is forever.
-pub(crate) fn recovery_limit(plan: &Plan) -> Option<Span> {
-    plan.checks.recovers_within.unwrap_or(TimeLimit::Within(DEFAULT_RECOVERY)).span(&plan.workload)
-}
 
 /// The client's state. Points in time of type [`Span`] are measured from the first boot.
 #[derive(Default)]
@@ -201,7 +195,7 @@ impl ExternalClient {
             notes.extend(route.record(&cluster, ended));
             let faults_end = cluster.quiet_since();
             let has_verdict = |limit| {
-                if run.compares_recovery {
+                if run.rules.compares_recovery {
                     return route.has_verdict(faults_end, self.planned_end.max(faults_end + limit));
                 }
                 route.has_recovered(faults_end)

@@ -1,8 +1,8 @@
 //! What the external client sends: parses `checks.requests`, and encodes requests.
 
+use crate::base::{InvalidSetting, invalid};
 use crate::config::{Config, LOCAL_HOSTS, Program, TypedRequest, select_nodes, split_url};
-use crate::redirect::Redirect;
-use crate::validate::{InvalidSetting, invalid};
+use crate::wire::redirect::Redirect;
 use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::scenario::{Roster, Scenario};
 use squall::prelude::NodeId;

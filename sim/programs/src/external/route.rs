@@ -3,9 +3,8 @@
 
 use super::attempt::{Attempt, Context, Ended, Hop, REFUSED};
 use super::request::Request;
-use crate::health::{Round, TRIES, Try};
 use crate::host::{ClusterProgress, Run};
-use crate::requests::{Sample, Status};
+use crate::requests::{Round, Sample, Status, TRIES, Try};
 use squall::prelude::*;
 use squall_tracer::ipc::Input;
 use std::ops::Range;

@@ -1,11 +1,12 @@
 //! Judges and summarises the routes of the external client.
 
 use super::suspects::{Suspect, Topic};
-use super::{LateFailure, Moment, Round, Timeline, replicas_of};
+use super::{Moment, Timeline, replicas_of};
+use crate::assertions::LateFailure;
 use crate::config::{Config, kind_of};
 use crate::external::{Origin, Route, short_name};
 use crate::host::Run;
-use crate::requests::{Sample, Status, Table, count_samples};
+use crate::requests::{Round, Sample, Status, Table, count_samples};
 use squall::engine::plan::Plan;
 use squall::engine::run::Outcome;
 use squall::engine::scenario::Waiver;
@@ -168,7 +169,7 @@ impl<'a> Availability<'a> {
         times: &Timeline,
         limit: Span,
     ) -> Option<(Range<usize>, Option<Round>)> {
-        if !self.run.compares_recovery {
+        if !self.run.rules.compares_recovery {
             return Some((route.find_lasting_outage(times.faults_end, limit)?, None));
         }
         let deadline = route.judged? + limit;

@@ -4,11 +4,12 @@
 //! server has stopped accepting, or that a node without clients hangs.
 
 use super::probes::{Finding, Probe, RETRY_INTERVAL};
-use super::{LateFailure, replicas_of};
+use super::replicas_of;
+use crate::assertions::LateFailure;
 use crate::client;
+use crate::client::Operation;
 use crate::config::{Config, kind_of};
 use crate::host::Epilogue;
-use crate::server::Operation;
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{Input, JobId, ProcessEvent, Request, Response};

@@ -1,7 +1,7 @@
 //! Judges the programs of a finished run, by four rules:
 //!
 //! 1. Facts fail: [`crate::process`] supervises the programs, and [`listeners`] probes their ports.
-//! 2. Declarations fail: [`tries`], [`recovery`] and [`panics`].
+//! 2. Declarations fail: [`crate::requests::Round`], [`recovery`] and [`panics`].
 //! 3. Everything else is data: [`crate::requests`], [`links`], [`exits`] and [`repeats`].
 //! 4. A run that tested nothing says so: [`vacuity`] and [`reach`].
 
@@ -20,7 +20,6 @@ mod repeats;
 mod suspects;
 mod timeline;
 mod tracebacks;
-mod tries;
 mod vacuity;
 
 pub(crate) use exits::UnexpectedExit;
@@ -28,12 +27,10 @@ pub(crate) use links::Links;
 pub(crate) use panics::Origin;
 pub(crate) use recovery::{Demand, ResponseLimits};
 pub(crate) use suspects::{Findings, Suspect, Topic};
-pub(crate) use tries::{Comparison, Round, TRIES, Try};
 
-use crate::assertions::FirstFailure;
+use crate::assertions::{LateFailure, log_patterns};
 use crate::config::{Config, kind_of};
 use crate::host::{CommandPurpose, Epilogue, Run};
-use crate::log_patterns;
 use crate::process::Survivor;
 use crate::requests::{Requests, Table};
 use availability::Availability;
@@ -82,26 +79,6 @@ pub(crate) struct Health {
     pub(crate) forced_stops: VecSet<String>,
     /// The time of the latest tracer request.
     now: Time,
-}
-
-/// A violation that is found after the engine's run has ended.
-pub(crate) struct LateFailure {
-    pub(crate) property: &'static str,
-    /// The text by which sweeps group failures. If it is empty, they group by signature.
-    pub(crate) cause: String,
-    pub(crate) failure: PropertyFailure,
-}
-
-impl LateFailure {
-    pub(crate) fn apply(self, outcome: &mut Outcome) {
-        let (first, witnesses) = (FirstFailure::default(), self.failure.witnesses.clone());
-        first.record(&self.cause, self.failure);
-        first.update_outcome(self.property, outcome);
-        if let Ending::Violated(violation) = &mut outcome.ending {
-            (violation.witnesses, outcome.detected_late) = (witnesses, true);
-            outcome.cause.take_if(|cause| cause.is_empty());
-        }
-    }
 }
 
 impl Health {
@@ -206,7 +183,7 @@ pub(crate) fn update_outcome(
         let has_load =
             roster.client_count() > 0 || run.cluster().has_commands(CommandPurpose::Driver);
         warnings.extend(external.warning(config, has_load));
-        if run.compares_recovery {
+        if run.rules.compares_recovery {
             warnings.extend(reach::warning(&services, &external.routes, has_load));
         }
         if let Some(vacuous) = vacuity::warning(run, config, &table, &external, outcome)

@@ -2,9 +2,10 @@
 
 use super::tracebacks::TracebackReader;
 use super::{MAX_WARNINGS, Moment};
-use crate::log_patterns::{ANY_PANIC, LogPatterns};
+use crate::assertions::log_patterns::{ANY_PANIC, LogPatterns};
+use crate::assertions::sanitizers;
+use crate::preview;
 use crate::process::normalize;
-use crate::{preview, sanitizers};
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;

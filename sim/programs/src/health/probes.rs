@@ -1,6 +1,6 @@
 //! Probes a server after the run (in the epilogue), on new connections, with or without a request.
 
-use crate::address::{PROBE_ADDRESS, probe_id};
+use crate::base::address::{PROBE_ADDRESS, probe_id};
 use crate::host::Epilogue;
 use crate::requests::{Connection, Side, Status};
 use squall::prelude::*;

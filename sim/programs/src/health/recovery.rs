@@ -1,8 +1,9 @@
 //! Implements `checks.responds_within`. Once `recovers_within` has passed after the faults, each
 //! route that succeeded earlier must respond in time, and not only with failures.
 
+use super::Timeline;
 use super::probes::Probe;
-use super::{LateFailure, Timeline};
+use crate::assertions::LateFailure;
 use crate::config::kind_of;
 use crate::host::{Epilogue, Run};
 use crate::requests::{Route, Sample, Source, Table};

@@ -1,11 +1,12 @@
 //! Failures that count only if they do not occur in the control: the same run without faults.
 
 use super::availability::{Availability, format_seconds};
-use super::{Comparison, LateFailure, Links, Moment, Round, Timeline, Try};
+use super::{Links, Moment, Timeline};
+use crate::assertions::LateFailure;
+use crate::base::recovery_limit;
 use crate::config::{Config, kind_of};
-use crate::external::recovery_limit;
 use crate::host::Run;
-use crate::requests::Table;
+use crate::requests::{Comparison, Round, Table, Try};
 use crate::workloads::DeclaredWorkload;
 use crate::workloads::declared::Loss;
 use squall::engine::plan::Plan;
@@ -80,7 +81,8 @@ impl Findings {
         let mut findings =
             Findings { has_faults: timeline.first_fault.is_some(), ..Findings::default() };
         findings.add_jobs(run, timeline);
-        let declared = if run.compares_recovery { run.cluster().declared.clone() } else { None };
+        let declared =
+            if run.rules.compares_recovery { run.cluster().declared.clone() } else { None };
         declared.iter().for_each(|it| findings.add_results(it));
         let Some(limit) = recovery_limit(plan) else { return (findings, None) };
         let mut unjudged = routes.find_unjudged().map(|name| format!("`{name}`"));
@@ -91,7 +93,7 @@ impl Findings {
         }
         findings.suspects.extend(routes.suspects(config, timeline, limit));
         findings.passed.extend(routes.passed(timeline, limit));
-        if run.compares_recovery {
+        if run.rules.compares_recovery {
             let tries =
                 routes.routes.iter().map(|it| (routes.name(it), it.tries_since(Time::ZERO)));
             findings.tries.extend(tries);

@@ -2,9 +2,9 @@
 
 use super::Moment;
 use super::availability::Availability;
+use crate::assertions::log_patterns::ANY_PANIC;
 use crate::config::{Config, kind_of};
 use crate::host::{CommandPurpose, Run};
-use crate::log_patterns::ANY_PANIC;
 use crate::requests::{Route, Source, Status, Table};
 use squall::engine::run::Outcome;
 use squall::engine::scenario::Waiver;

@@ -2,9 +2,9 @@
 
 use super::Run;
 use crate::config::{Config, Program, kind_of};
-use crate::executable::{check_installed, has_script_extension, locate_on_user_path};
+use crate::files::executable::{check_installed, has_script_extension, locate_on_user_path};
+use crate::files::project::{host_path, real_path};
 use crate::process::launch_command;
-use crate::project::{host_path, real_path};
 use squall::engine::inspection::{Inspection, StoppedRun};
 use squall::engine::subject::PlanError;
 use squall::prelude::*;
@@ -107,7 +107,7 @@ pub(crate) fn run_command(
 /// searches the scenario's commands for an absolute path that ends with `word`.
 fn find_scenario_file(word: &str, program: &Program, config: &Config, run: &Run) -> Option<String> {
     let path = Path::new(word);
-    if path.is_absolute() || crate::copy::provides(program, word) {
+    if path.is_absolute() || crate::files::copy::provides(program, word) {
         return None;
     } else if host_path(path).is_file() {
         return Some(real_path(path).to_string_lossy().into_owned());

@@ -1,9 +1,9 @@
 //! The state of a run's containers: their mounts, their shared networks, and whether each container
 //! is restarted or recreated at its next boot.
 
-use crate::address::Addresses;
+use crate::base::address::Addresses;
 use crate::config::{Config, Program, Shutdown, initial_nodes_of, kind_of};
-use crate::mounts::{self, Resolved};
+use crate::files::mounts::{self, Resolved};
 use squall::engine::scenario::Roster;
 use squall::engine::subject::PlanError;
 use squall::prelude::NodeId;

@@ -5,7 +5,7 @@
 
 use super::Run;
 use super::prelude::{PACKET_LATENCY, SYNC_LATENCY};
-use crate::health::LateFailure;
+use crate::assertions::LateFailure;
 use crate::process::Survivor;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::run::Outcome;

@@ -369,7 +369,7 @@ impl Machine {
         merged.connections = later.connections.or(merged.connections);
         merged.clients.extend(later.clients);
         // The timing of a plan from before release 0.1.5 depends on missing these facts.
-        if run.compares_recovery {
+        if run.rules.compares_recovery {
             merged.accepted.extend(later.accepted);
             merged.syncs_across_blocks |= later.syncs_across_blocks;
         }

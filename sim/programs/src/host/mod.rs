@@ -5,11 +5,11 @@ pub(crate) mod branch;
 mod console;
 mod containers;
 pub(crate) mod coverage;
+pub(crate) mod doctor;
 pub(crate) mod dumps;
 mod epilogue;
 mod faults;
 mod frames;
-mod interceptor;
 mod interleaving;
 mod local_faults;
 mod machine;
@@ -21,6 +21,7 @@ mod protocol;
 mod run;
 mod settings;
 mod tracers;
+mod transcript;
 mod unmet_needs;
 
 pub(crate) use epilogue::Epilogue;
@@ -153,7 +154,7 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
     }
 
     fn judges_recovery(&self) -> bool {
-        self.run.compares_recovery
+        self.run.rules.compares_recovery
             && !self.run.is_experiment()
             && P::declared_workload(&self.shared).is_some()
     }

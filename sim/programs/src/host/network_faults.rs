@@ -3,7 +3,7 @@
 
 use super::machine::KernelActivity;
 use super::{Machine, Run};
-use crate::address::{Addresses, hosts_file};
+use crate::base::address::{Addresses, hosts_file};
 use crate::config::Shutdown;
 use squall::engine::machine::{FaultNotice, FaultPhase};
 use squall::engine::scenario::fault::{self, Connection, Dns};

@@ -1,9 +1,9 @@
 //! The [`ProgramProtocol`] trait, which extends [`Protocol`] for nodes that are real programs.
 
 use super::Run;
+use crate::base::{InvalidSetting, Rules};
 use crate::config::Config;
 use crate::process::{Process, StdoutUse, Timer};
-use crate::validate::InvalidSetting;
 use crate::workloads::DeclaredWorkload;
 use squall::engine::host::{MessageOf, Script};
 use squall::engine::plan::Plan;
@@ -43,7 +43,7 @@ pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
     /// Fills in defaults for the settings that the scenario file omits.
     fn apply_defaults(document: &Document, scenario: &mut Scenario, config: &mut Self::Config);
 
-    fn shared_state(plan: &Plan, config: &Self::Config) -> Self::Shared;
+    fn shared_state(plan: &Plan, config: &Self::Config, rules: Rules) -> Self::Shared;
 
     /// Creates a node. `ProgramHost` calls this instead of [`Protocol::node`].
     fn create_node(

@@ -3,23 +3,24 @@
 use super::branch::CommandTap;
 use super::containers::Containers;
 use super::frames::innermost_function;
-use super::interceptor::Interceptor;
 use super::interleaving::Interleaving;
 use super::settings::{TracerOptions, has_disk_faults, tracer_settings};
 use super::tracers::{LeasedTracer, snapshot_memory};
+use super::transcript::Transcript;
 use super::unmet_needs::UnmetNeeds;
 use super::{ClusterProgress, Machine};
-use crate::address::Addresses;
 use crate::assertions::Assertions;
+use crate::assertions::log_patterns::LogPatterns;
+use crate::base::Rules;
+use crate::base::address::Addresses;
 use crate::client;
 use crate::config::{Config, Start, kind_of};
-use crate::executable::{check_installed, is_on_node};
+use crate::experiments::Interceptor;
 use crate::external::ExternalClient;
+use crate::files::executable::{check_installed, is_on_node};
 use crate::health::{Health, ResponseLimits};
-use crate::log_patterns::LogPatterns;
 use crate::process::{StdoutUse, Supervisor, Survivor};
 use crate::rollout::Rollouts;
-use crate::transcript::Transcript;
 use squall::RunHandles;
 use squall::cleanup;
 use squall::engine::handler_tracker::HandlerTracker;
@@ -76,10 +77,7 @@ pub(crate) struct Run {
     pub(crate) measures_fault_time: bool,
     /// Whether `checks.allow` has `unexpected-exit`. If so, a crashed process need not be replaced.
     pub(crate) allows_exits: bool,
-    /// False for plans from before release 0.1.5, which keep their rules of recovery.
-    pub(crate) compares_recovery: bool,
-    /// See `PlanKey::StopsLikeDocker`.
-    pub(crate) stops_like_docker: bool,
+    pub(crate) rules: Rules,
     pub(crate) rollouts: RefCell<Rollouts>,
     pub(crate) response_limits: Option<ResponseLimits>,
     /// The kind of node and the port to which built-in clients connect.
@@ -163,7 +161,7 @@ impl Run {
             failure_cause: RefCell::default(),
             exit_delay: Cell::default(),
             failed_commands: RefCell::default(),
-            assertions: Rc::new(Assertions::new(plan, options.continues_after_assertions)),
+            assertions: Rc::new(Assertions::new(plan, options.rules.continues_after_assertions)),
             unmet_needs: RefCell::default(),
             has_chaos: plan.faults.iter().any(|fault| fault.name.starts_with(CHAOS_PREFIX)),
             log_patterns: Rc::default(),
@@ -178,8 +176,7 @@ impl Run {
             interceptor: RefCell::default(),
             health: RefCell::new(Health::new(config, &roster)),
             external: RefCell::new(ExternalClient::new(plan, config, &roster)),
-            compares_recovery: options.compares_recovery,
-            stops_like_docker: options.stops_like_docker,
+            rules: options.rules,
             rollouts: RefCell::new(Rollouts::new(plan, config, &roster)),
             response_limits: ResponseLimits::of(plan),
             survivors: RefCell::default(),
@@ -551,5 +548,5 @@ fn setup_error(error: &Error) -> PlanError {
     if matches!(error, Error::Failed { .. } | Error::Terminated) {
         return PlanError(format!("programs cannot run here: {error}"));
     }
-    PlanError(format!("programs cannot run here: {error}\n{}", crate::doctor::remedy(error)))
+    PlanError(format!("programs cannot run here: {error}\n{}", crate::host::doctor::remedy(error)))
 }

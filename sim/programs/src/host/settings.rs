@@ -1,9 +1,9 @@
 //! Derives the tracer's settings from a plan.
 
-use crate::address::{Addresses, hosts_file};
+use crate::base::Rules;
+use crate::base::address::{Addresses, hosts_file};
 use crate::config::{Config, Filesystem, Program, Threads};
-use crate::project;
-use crate::subject::packing;
+use crate::files::{project, usage};
 use squall::RunHandles;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::fault::{Crash, Fault, KindSpec};
@@ -19,11 +19,7 @@ pub(crate) struct TracerOptions {
     pub(crate) has_change_steps: bool,
     /// Whether nodes resolve names through DNS even if the plan has no `dns` or `address` fault.
     pub(crate) has_name_server: bool,
-    pub(crate) shuffles_addresses: bool,
-    pub(crate) continues_after_assertions: bool,
-    pub(crate) releases_stalls: bool,
-    pub(crate) stops_like_docker: bool,
-    pub(crate) compares_recovery: bool,
+    pub(crate) rules: Rules,
     /// The duration of the run before it was shrunk.
     pub(crate) original_duration: Option<Span>,
 }
@@ -41,8 +37,8 @@ pub(super) fn tracer_settings(
     settings.hosts = hosts_file(roster, &Addresses::new(config, roster));
     let kinds: Vec<KindSpec> = plan.faults.iter().map(|fault| fault.spec().kind).collect();
     settings.syscall_log.clone_from(&options.syscall_log);
-    settings.shuffles_addresses = options.shuffles_addresses;
-    settings.releases_stalls = options.releases_stalls;
+    settings.shuffles_addresses = options.rules.shuffles_addresses;
+    settings.releases_stalls = options.rules.releases_stalls;
     settings.has_name_faults = options.has_name_server
         || kinds.iter().any(|kind| matches!(kind, KindSpec::Address(_) | KindSpec::Dns(_)));
     settings.tcp.idle_timeout = plan.network.idle_timeout().map(Span::as_nanos);
@@ -54,7 +50,7 @@ pub(super) fn tracer_settings(
     let configs = restarts.flat_map(|overrides| overrides.values()).chain([&plan.config]);
     settings.host_files =
         project::host_files(&configs.map(ToString::to_string).collect::<String>());
-    settings.host_files.records_use = packing::is_recording();
+    settings.host_files.records_use = usage::is_recording();
     settings.measures_coverage = handles.coverage.is_some();
     settings.disk = disk_settings(&plan.faults, config);
     let is_inspected = cores.as_ref().is_some_and(|cores| cores.includes_failed_exits);

@@ -92,7 +92,7 @@ impl LeasedTracer {
         let tracker = self.tracker.clone();
         let progress = || tracker.iter().for_each(|it| it.makes_progress());
         let mut response = self.get().request_with(request, &progress)?;
-        crate::subject::packing::record(&mut response.used_files);
+        crate::files::usage::record(&mut response.used_files);
         Ok(response)
     }
 

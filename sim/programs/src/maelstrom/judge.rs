@@ -7,7 +7,7 @@ use super::Maelstrom;
 use super::Workload;
 use super::operation::{Answer, Operation};
 use super::shared::RunInfo;
-use crate::history::{HistoryFor, convert_history, find_duplicate_id, violation};
+use crate::workloads::history::{HistoryFor, convert_history, find_duplicate_id, violation};
 use squall::check_histories::txn::{Assumptions, Level, LevelVerdict, check_level, from_history};
 use squall::check_histories::{
     Budget, Completion, ElementOutcome, GrowingSet, GrowingSetAnswer, GrowingSetOp, Kafka,

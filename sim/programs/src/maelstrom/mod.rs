@@ -13,11 +13,12 @@ pub use config::{Config, Topology, Workload};
 pub use node::{Message, Node};
 pub use operation::{Answer, Clients, Operation};
 
+use crate::base::{InvalidSetting, Rules, invalid};
 use crate::config::{ROLES, Role};
 use crate::host::{NEEDS_SUBJECT, ProgramProtocol, Run};
 use crate::process::{self, StdoutUse, Timer};
 use crate::subject::ProgramSubject;
-use crate::validate::{InvalidSetting, invalid, reject_name_faults, validate_faults};
+use crate::validate::{reject_name_faults, validate_faults};
 use crate::{assertions, role_names};
 use shared::{RunInfo, Shared};
 use squall::engine::class::EventClass;
@@ -192,7 +193,7 @@ impl ProgramProtocol for Maelstrom {
         }
     }
 
-    fn shared_state(plan: &Plan, config: &Config) -> Shared {
+    fn shared_state(plan: &Plan, config: &Config, _: Rules) -> Shared {
         Shared::new(plan, config)
     }
 

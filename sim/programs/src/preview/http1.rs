@@ -1,7 +1,7 @@
 //! Describes HTTP/1 requests and responses.
 
 use super::Preview;
-use crate::http1::{Decoder, Part};
+use crate::wire::http1::{Decoder, Part};
 use flate2::read::{GzDecoder, ZlibDecoder};
 use std::io::Read;
 

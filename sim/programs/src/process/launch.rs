@@ -1,11 +1,11 @@
 //! Builds the tracer's inputs that boot a node and start its commands.
 
 use super::Supervisor;
-use crate::config::CodePoints;
-use crate::config::Program;
+use super::placeholders;
+use crate::config::{CodePoints, Program};
+use crate::files::usage::inherited;
+use crate::files::{copy, image, project};
 use crate::host::Run;
-use crate::subject::packing::inherited;
-use crate::{copy, image, placeholders, project};
 use squall::engine::units::Bytes;
 use squall::prelude::{NodeId, Ratio, Span};
 use squall_tracer::ipc::CodePoint;
@@ -60,7 +60,7 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     boot.user.clone_from(&program.user);
     image::prepare_boot(program, &mut boot);
     if let Some(container) = &mut boot.container {
-        if run.stops_like_docker && run.containers.borrow().has_changed(node, program) {
+        if run.rules.stops_like_docker && run.containers.borrow().has_changed(node, program) {
             // As in Compose, a job runs again if its container is recreated with new settings.
             run.cluster().clear_shortcut(node);
         }

@@ -13,6 +13,7 @@ mod go_trace;
 mod job;
 mod launch;
 mod log;
+pub(crate) mod placeholders;
 mod readiness;
 mod replacements;
 mod report;
@@ -367,7 +368,7 @@ impl Process {
         if matches!(self.state, State::Stopping) {
             let (timeout, signal) = (self.stop_timeout(), self.stop_signal());
             cx.note(format_args!("did not exit within {timeout} of {signal}"));
-            if self.run.stops_like_docker && self.supervisor.config.has_image() {
+            if self.run.rules.stops_like_docker && self.supervisor.config.has_image() {
                 let sentence = format!(
                     "{} was killed, because its process 1 did not exit within {timeout} of {signal}",
                     self.name
@@ -430,7 +431,7 @@ impl Process {
     }
 
     fn stop_signal(&self) -> String {
-        let signal = crate::image::stop_signal(&self.supervisor.config);
+        let signal = crate::files::image::stop_signal(&self.supervisor.config);
         signal.map_or_else(|| "SIGTERM".to_string(), squall_tracer::ipc::signal_name)
     }
 

@@ -13,9 +13,9 @@ use super::launch;
 use super::readiness::Readiness;
 use super::server::{Change, Exit, Overdue, Server};
 use super::task::{Failure, Task};
+use crate::assertions::log_patterns::ANY_PANIC;
 use crate::config::{Program, Restart};
 use crate::host::{CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Run, Shortcut, Status};
-use crate::log_patterns::ANY_PANIC;
 use crate::requests::Source;
 use squall::prelude::*;
 use squall_tracer::ipc::{ExitStatus, Input, JobId, ProcessEvent, Response};
@@ -333,8 +333,8 @@ impl Supervisor {
         command.has_stdin = has_stdin;
         command.is_program = words == self.config.command;
         if command.is_program {
-            command.stop_signal = crate::image::stop_signal(&self.config);
-            command.stops_as_container = run.stops_like_docker && self.config.has_image();
+            command.stop_signal = crate::files::image::stop_signal(&self.config);
+            command.stops_as_container = run.rules.stops_like_docker && self.config.has_image();
             command.is_init = !self.config.init_process;
         }
         let id = run.next_job_id();

@@ -8,13 +8,15 @@ mod protocol;
 mod resp;
 mod table;
 mod transcript;
+mod tries;
 
 pub(crate) use connection::{Connection, FailureKind, Route};
 pub(crate) use protocol::Side;
 pub(crate) use table::{Peers, Sample, Source, Table, count_samples};
 pub(crate) use transcript::is_transcribed;
+pub(crate) use tries::{Comparison, Round, TRIES, Try};
 
-use crate::address::PROBE_ADDRESS;
+use crate::base::address::PROBE_ADDRESS;
 use crate::host::Run;
 use squall::prelude::{NodeId, Time};
 use squall::sorted::{VecMap, VecSet};

@@ -3,8 +3,8 @@
 use super::resp::Resp;
 use super::transcript::push_text;
 use super::{Event, Status};
-use crate::http1::{Decoder, Part};
 use crate::preview::{self, Frames};
+use crate::wire::http1::{Decoder, Part};
 use std::collections::VecDeque;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

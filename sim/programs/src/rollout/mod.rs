@@ -70,7 +70,9 @@ impl Rollouts {
     pub(crate) fn on_down(&self, run: &Run, node: NodeId) {
         let is_container =
             self.config.programs.get(kind_of(node, &run.roster)).is_some_and(|it| it.has_image());
-        if run.stops_like_docker && (is_container || self.is_absent(node, run.cluster().time())) {
+        if run.rules.stops_like_docker
+            && (is_container || self.is_absent(node, run.cluster().time()))
+        {
             run.addresses.borrow_mut().set_listed(node, false);
         }
     }

@@ -2,8 +2,8 @@
 
 use super::Rollouts;
 use super::steps::{Phase, Step};
+use crate::assertions::LateFailure;
 use crate::external::Route;
-use crate::health::LateFailure;
 use crate::host::Run;
 use crate::requests::{FailureKind, Sample, Source, Table};
 use squall::engine::plan::Plan;

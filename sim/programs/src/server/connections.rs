@@ -2,11 +2,10 @@
 
 use super::responses::respond;
 use super::{Operation, Program, Service, Shared};
-use crate::address::{address_of, connection_id, connection_owner};
+use crate::base::address::{address_of, connection_id, connection_owner};
 use crate::client::http::ParseError;
 use crate::client::{BuiltInClient, Outcome};
-use crate::config::LOCAL_HOSTS;
-use crate::config::kind_of;
+use crate::config::{LOCAL_HOSTS, kind_of};
 use crate::preview;
 use crate::process::Process;
 use crate::workloads::declared::Hop;
@@ -287,7 +286,7 @@ impl Connection {
             process.reject_response(problem, !declared.has_succeeded(request));
         }
         // After an unknown outcome, the client continues as a new process with a new connection.
-        let is_replaced = matches!(outcome, Outcome::Unknown) && !declared.has_old_rules.get();
+        let is_replaced = matches!(outcome, Outcome::Unknown) && declared.rules.compares_recovery;
         self.is_finished = is_replaced || declared.declaration(request).grpc.is_some();
         respond::<WorkloadModel>(cx, request, declared.end_attempt(request, outcome));
         self.declared = None;

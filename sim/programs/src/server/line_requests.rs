@@ -2,9 +2,10 @@
 
 use super::responses::respond;
 use super::{Program, Service, Shared};
-use crate::client::{Line, LineModel, Outcome, is_incomplete, parse_line};
+use crate::client::Outcome;
 use crate::preview;
 use crate::process::{OutputLine, Process};
+use crate::server::lines::{Line, LineModel, is_incomplete, parse_line};
 use crate::workloads::WorkloadModel;
 use crate::workloads::declared::{Args, call_of};
 use squall::prelude::{Context, Request};

@@ -3,22 +3,23 @@
 mod connections;
 mod hop;
 mod line_requests;
+pub(crate) mod lines;
 mod message;
 mod milestones;
-mod model;
 mod node;
 mod responses;
 
+pub use crate::client::{Answer, Operation, Service};
 pub use message::{Bytes, Message, Said};
-pub use model::{Answer, Operation, Service};
 pub use node::Program;
 
+use crate::base::{InvalidSetting, Rules};
 use crate::config::released::Config;
 use crate::config::{self, Client, DEFAULT_TCP_TIMEOUT, ROLES};
 use crate::host::{CommandPurpose, NEEDS_SUBJECT, OperationOf, ProgramProtocol, Run};
 use crate::process::{Process, StdoutUse, Timer};
 use crate::subject::ProgramSubject;
-use crate::validate::{self, InvalidSetting};
+use crate::validate;
 use crate::workloads::{self, DeclaredWorkload, Generator};
 use crate::{assertions, role_names};
 use responses::ClientErrors;
@@ -268,11 +269,11 @@ impl<P: ServerProtocol> ProgramProtocol for P {
         config.tcp_timeout = config.tcp_timeout.or(NonZeroSpan::new(timeout));
     }
 
-    fn shared_state(plan: &Plan, config: &Config) -> Shared {
+    fn shared_state(plan: &Plan, config: &Config, rules: Rules) -> Shared {
         let has_direct_hop = config.client == Client::Lines && plan.cluster.client_kind.is_some();
         let generator =
             config.workload.map(|workload| Generator::new(workload, plan.workload.keys));
-        let declared = DeclaredWorkload::new(plan, config.decode()).map(Rc::new);
+        let declared = DeclaredWorkload::new(plan, config.decode(), rules).map(Rc::new);
         Shared { has_direct_hop, generator, declared, ..Shared::default() }
     }
 

@@ -52,7 +52,7 @@ impl Debug for Program {
 impl Program {
     pub(super) fn new(config: &Config, boot: &Boot, run: Rc<Run>, shared: Rc<Shared>) -> Program {
         let program = config.programs.get(kind_of(boot.id, &run.roster));
-        let program = crate::image::complete(program.cloned().unwrap_or_default());
+        let program = crate::files::image::complete(program.cloned().unwrap_or_default());
         let streams = run.interceptor.borrow_mut().streams.remove(&boot.id).unwrap_or_default();
         Program {
             process: Process::new(run, boot, program, StdoutUse::Log),

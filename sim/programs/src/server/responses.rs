@@ -1,9 +1,10 @@
 //! Sends the outcomes of operations to clients, and records server errors to quote in violations.
 
 use super::Program;
-use crate::client::{LineModel, Outcome};
+use crate::client::Outcome;
 use crate::preview;
 use crate::process::Process;
+use crate::server::lines::LineModel;
 use squall::prelude::*;
 use std::cell::{Cell, OnceCell, RefCell};
 

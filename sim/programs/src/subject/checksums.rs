@@ -2,8 +2,8 @@
 //! have changed since it was recorded.
 
 use crate::config::{Config, Program};
-use crate::executable::{has_script_extension, is_on_node, locate};
-use crate::{copy, image, mounts, project};
+use crate::files::executable::{has_script_extension, is_on_node, locate};
+use crate::files::{copy, image, mounts, project};
 use squall::engine::scenario::Roster;
 use squall::engine::subject::{PlanError, ProgramCommand};
 use std::collections::BTreeMap;

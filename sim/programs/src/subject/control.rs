@@ -2,8 +2,10 @@
 //!
 //! The subject does this before it reports an outage, so every command gets the same verdict.
 
-use super::packing;
-use crate::health::{Comparison, Findings, LateFailure, Links, Suspect, Topic};
+use crate::assertions::LateFailure;
+use crate::files::usage;
+use crate::health::{Findings, Links, Suspect, Topic};
+use crate::requests::Comparison;
 use squall::engine::plan::Plan;
 use squall::engine::run::{Ending, Outcome};
 use squall::engine::scenario::Waiver;
@@ -152,7 +154,7 @@ fn require_links(
     outcome: &mut Outcome,
     run: Runner<'_>,
 ) -> Result<(), PlanError> {
-    let Some(limit) = crate::external::recovery_limit(plan) else { return Ok(()) };
+    let Some(limit) = crate::base::recovery_limit(plan) else { return Ok(()) };
     let window = plan.scenario.calm.max(MIN_WINDOW);
     if links.window >= window / 2
         && (!links.is_suspicious(true)
@@ -195,7 +197,7 @@ fn shared_links(plan: &Plan, run: Runner<'_>) -> Result<Links, PlanError> {
     let control =
         Plan { seed: 0, network_seed: None, reseed: None, ..without_faults(plan, Span::ZERO) };
     // An archive needs the files that the control uses.
-    if packing::is_recording() {
+    if usage::is_recording() {
         return Ok(run(&control, &[])?.links);
     }
     let slot = {

@@ -2,7 +2,7 @@
 //! tried on them. The requests are sent in the epilogue of an otherwise empty run.
 
 use super::{Purpose, StartedRun, start_run};
-use crate::address::{PROBE_ADDRESS, probe_id};
+use crate::base::address::{PROBE_ADDRESS, probe_id};
 use crate::client::grpc;
 use crate::client::http::{self, ParseError, Response};
 use crate::config::{Argument, Client, Config, Declaration, LOCAL_HOSTS, kind_of, select_nodes};
@@ -123,7 +123,10 @@ fn boot<T>(
     let mut options = super::inherit_options(outer);
     let StartedRun { plan, config, run, .. } =
         start_run::<Programs>(plan, &OutputPaths::default(), Purpose::Control(&[]), &mut options)?;
-    let host = ProgramHost::<Programs>::new(run.clone(), Programs::shared_state(&plan, &config));
+    let host = ProgramHost::<Programs>::new(
+        run.clone(),
+        Programs::shared_state(&plan, &config, run.rules),
+    );
     let outcome = ProtocolSubject::<Programs>::new().run_on(&plan, options, host)?.report.outcome;
     run.error().map_or(Ok(()), Err)?;
     if let Some(violation) = outcome.violation() {

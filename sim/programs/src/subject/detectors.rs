@@ -2,8 +2,7 @@
 //! without such a check can pass although it still has the bug.
 
 use crate::config::Program;
-use crate::image;
-use crate::project;
+use crate::files::{image, project};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -57,7 +57,7 @@ fn stop<P: ProgramProtocol>(
     tracker: Option<Rc<dyn HandlerTracker>>,
     act: &mut Action<'_>,
 ) -> Result<Inspection, PlanError> {
-    let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
+    let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config, run.rules));
     let mut result = None;
     let last = subject.stop_on(&plan, request, tracker, host, &mut |stopped| {
         run.expect_branches();

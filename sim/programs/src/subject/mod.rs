@@ -1,23 +1,25 @@
 //! The [`Subject`] through which the command line plans and runs a protocol of real programs.
 
 mod checksums;
-mod comparison;
 mod control;
 pub(crate) mod derivation;
 mod detectors;
 mod inspect;
 mod load_generators;
 mod moving;
-pub(crate) mod packing;
+mod packing;
 mod plan_config;
 mod unused_properties;
 
 use crate::assertions::Assertions;
+use crate::base::InvalidSetting;
 use crate::config::{Config, declared_needs};
-use crate::host::{ProgramHost, ProgramProtocol, Run, coverage, dumps, prelude};
-use crate::validate::InvalidSetting;
+use crate::experiments::comparison;
+use crate::files::{image, needs, project, test_templates};
+use crate::health;
+use crate::host::{ProgramHost, ProgramProtocol, Run, coverage, doctor, dumps, prelude};
+use crate::validate::validate_commands;
 use crate::workloads::declared;
-use crate::{doctor, health, image, needs, project, test_templates, validate_commands};
 use checksums::Checksums;
 use plan_config::SplitPlan;
 use serde_json::Value;
@@ -127,7 +129,8 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             return subject.check(name, plan);
         }
         let _files = project::enter(&plan.config).map_err(|error| plan_error(name, error.0))?;
-        comparison::validate(plan).map_err(|error| plan_error(name, error))?;
+        let split = SplitPlan::new(plan).map_err(|error| plan_error(name, error.0))?;
+        comparison::validate(plan, split.experiment).map_err(|error| plan_error(name, error))?;
         let (plan, config) = parse_plan::<P>(name, plan)?;
         self.0.check(name, &plan)?;
         needs::validate(&declared_needs(&plan.config), &plan.config)
@@ -138,7 +141,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             return Err(plan_error(name, message));
         }
         let scenario = plan.as_scenario();
-        let commands = validate_commands::validate(&scenario, &config, &roster)
+        let commands = validate_commands(&scenario, &config, &roster)
             .and_then(|()| declared::validate_plan(&plan, &config));
         commands.and(crate::external::validate(&scenario, &config, &roster, true)).map_err(
             |error| plan_error(name, format!("plan.{}: {}", error.path.join("."), error.message)),
@@ -290,7 +293,7 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
     ) -> Result<(RunOutput, health::Findings, Rc<Assertions>), PlanError> {
         let StartedRun { plan, config, programs, run } =
             start_run::<P>(plan, &options.output_paths.clone(), purpose, &mut options)?;
-        let shared = P::shared_state(&plan, &config);
+        let shared = P::shared_state(&plan, &config, run.rules);
         prepare_recovery(&run, P::declared_workload(&shared), purpose);
         let host = ProgramHost::<P>::new(run.clone(), shared);
         let tracker = options.tracker.clone();
@@ -375,17 +378,17 @@ enum Purpose<'a> {
     Dump,
 }
 
-/// Tells the load of a run which rules of recovery apply, and whether the run is a control.
+/// Tells the load of a run whether the run is a control of recovery.
 fn prepare_recovery(
     run: &Run,
     declared: Option<&declared::DeclaredWorkload>,
     purpose: Purpose<'_>,
 ) {
-    if !run.compares_recovery {
-        declared.inspect(|it| it.has_old_rules.set(true));
-    } else if let Purpose::Control(rounds) = purpose {
+    if run.rules.compares_recovery
+        && let Purpose::Control(rounds) = purpose
+    {
         run.external().end_as_planned();
-        declared.inspect(|it| it.schedule_rounds(rounds));
+        declared.inspect(|declared| declared.schedule_rounds(rounds));
     }
 }
 

@@ -3,8 +3,8 @@
 use super::checksums;
 use super::plan_config::SplitPlan;
 use crate::config::{Config, Program, declared_needs};
-use crate::test_templates::HARNESS_DIRECTORIES;
-use crate::{copy, image, mounts, project};
+use crate::files::test_templates::HARNESS_DIRECTORIES;
+use crate::files::{copy, image, mounts, project, usage};
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::engine::subject::{PlanError, RecordFn};
@@ -12,48 +12,8 @@ use squall_tracer::Tracer;
 use squall_tracer::image::HostCopy;
 use squall_tracer::ipc::{Request, Settings};
 use squall_tracer::portability::{Extent, PackRequest, UsedFile};
-use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-
-thread_local! {
-    /// The files that this thread's runs have used, or `None` while they are not being recorded.
-    static USED: RefCell<Option<BTreeSet<UsedFile>>> = const { RefCell::new(None) };
-    static HIDES_ENVIRONMENT: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Returns the variables in `program.inherit` with their values. A run from an archive takes the
-/// values from the archive, never from this process's environment.
-#[expect(clippy::disallowed_methods, reason = "a plan must not store values that may be secret")]
-pub(crate) fn inherited(program: &Program) -> impl Iterator<Item = (String, String)> {
-    program.inherit.iter().filter_map(|entry| {
-        let (name, padding) = match entry.split_once('=') {
-            Some((name, padding)) => (name, Some(padding)),
-            None => (&**entry, None),
-        };
-        let value = match project::archive() {
-            _ if HIDES_ENVIRONMENT.get() => None,
-            Some(archive) => {
-                archive.variables.iter().find(|it| it.0 == name).map(|it| it.1.clone())
-            }
-            None => std::env::var(name).ok(),
-        };
-        match value {
-            Some(value) => Some((name.to_string(), value)),
-            // Replace an unset variable with padding of the same size. The padding gets a different
-            // name, so that the program still sees the variable as unset.
-            None => Some((format!("_{}", name.get(1..)?), padding?.to_string())),
-        }
-    })
-}
-
-pub(crate) fn is_recording() -> bool {
-    USED.with_borrow(Option::is_some)
-}
-
-pub(crate) fn record(files: &mut Vec<UsedFile>) {
-    USED.with_borrow_mut(|used| used.iter_mut().for_each(|used| used.extend(files.drain(..))));
-}
 
 #[derive(Default)]
 struct Contents {
@@ -67,9 +27,9 @@ struct Contents {
 impl Contents {
     /// Runs `plan`, and stores its repro, its trace and the files it used. Overwrites earlier data.
     fn record(&mut self, plan: &Plan, run: &mut RecordFn<'_>) -> Result<(), PlanError> {
-        USED.set(Some(BTreeSet::new()));
+        usage::start_recording();
         let recorded = run(plan);
-        self.request.files = USED.take().into_iter().flatten().collect();
+        self.request.files = usage::stop_recording().into_iter().collect();
         (self.request.repro, self.request.trace) = recorded?;
         Ok(())
     }
@@ -151,13 +111,13 @@ pub(super) fn pack(
     let mut contents = Contents::default();
     contents.record(plan, run)?;
     let variables: Vec<_> =
-        configs.iter().flat_map(|it| it.programs.values()).flat_map(inherited).collect();
+        configs.iter().flat_map(|it| it.programs.values()).flat_map(usage::inherited).collect();
     // Inherited variables often hold secrets, so pack them only if the run differs without them.
     if !variables.is_empty() {
         let expected = contents.request.repro.clone();
-        HIDES_ENVIRONMENT.set(true);
+        usage::hide_environment(true);
         let is_same = contents.record(plan, run).is_ok() && contents.request.repro == expected;
-        HIDES_ENVIRONMENT.set(false);
+        usage::hide_environment(false);
         if !is_same {
             contents.record(plan, run)?;
             contents
@@ -171,9 +131,9 @@ pub(super) fn pack(
     let Contents { request: mut pack, mounts, settings: mut lines } = contents;
     (pack.path, pack.index.project) = (archive.to_owned(), project::directory());
     for (name, need) in declared_needs(&plan.config) {
-        pack.index
-            .needs
-            .extend(crate::needs::installation(&need, &name).map(|directory| (name, directory)));
+        pack.index.needs.extend(
+            crate::files::needs::installation(&need, &name).map(|directory| (name, directory)),
+        );
     }
     let images = pack.index.images.clone();
     let (mut settings, mut request) = (Settings::default(), Request::default());

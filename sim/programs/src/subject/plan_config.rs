@@ -2,12 +2,13 @@
 //! faults.
 
 use super::checksums::{Checksums, mount_key};
+use crate::base::{InvalidSetting, Rules};
 use crate::config::{Config, Program, RecordedHost, Start, declared_needs, kind_of, select_nodes};
-use crate::executable::{resolve_command, resolve_path};
+use crate::files::executable::{resolve_command, resolve_path};
+use crate::files::test_templates::TestCommand;
+use crate::files::{copy, mounts, needs, project};
 use crate::host::{ProgramProtocol, TracerOptions, may_have_disk_faults};
-use crate::test_templates::TestCommand;
-use crate::validate::{InvalidSetting, find_name_fault};
-use crate::{copy, mounts, needs, project};
+use crate::validate::find_name_fault;
 use serde::Deserialize;
 use serde_json::Value;
 use squall::engine::plan::Plan;
@@ -45,14 +46,7 @@ impl SplitPlan {
             syscall_log: take_key(&mut plan.config, PlanKey::Strace)?,
             has_change_steps: take_key(&mut plan.config, PlanKey::ChangeSteps)?,
             has_name_server: take_key(&mut plan.config, PlanKey::NameServer)?,
-            shuffles_addresses: take_key(&mut plan.config, PlanKey::ShufflesAddresses)?,
-            continues_after_assertions: take_key(
-                &mut plan.config,
-                PlanKey::ContinuesAfterAssertions,
-            )?,
-            compares_recovery: take_key(&mut plan.config, PlanKey::ComparesRecovery)?,
-            releases_stalls: take_key(&mut plan.config, PlanKey::ReleasesStalls)?,
-            stops_like_docker: take_key(&mut plan.config, PlanKey::StopsLikeDocker)?,
+            rules: take_rules(&mut plan.config)?,
             original_duration: take_key(&mut plan.config, PlanKey::OriginalDuration)?,
         };
         let delay_script = take_key(&mut plan.config, PlanKey::DelayScript)?;
@@ -99,6 +93,16 @@ pub(super) fn add_defaults(table: &mut Value, scenario: &Scenario, config: &Conf
     table[PlanKey::ContinuesAfterAssertions.name()] = true.into();
 }
 
+fn take_rules(config: &mut Value) -> Result<Rules, PlanError> {
+    Ok(Rules {
+        shuffles_addresses: take_key(config, PlanKey::ShufflesAddresses)?,
+        continues_after_assertions: take_key(config, PlanKey::ContinuesAfterAssertions)?,
+        compares_recovery: take_key(config, PlanKey::ComparesRecovery)?,
+        releases_stalls: take_key(config, PlanKey::ReleasesStalls)?,
+        stops_like_docker: take_key(config, PlanKey::StopsLikeDocker)?,
+    })
+}
+
 fn take_key<T: Default + for<'de> Deserialize<'de>>(
     config: &mut Value,
     key: PlanKey,
@@ -137,7 +141,7 @@ pub(super) fn resolve_paths<P: ProgramProtocol>(
     for (kind, program) in &config.programs {
         let slot = table.pointer_mut(&format!("/programs/{kind}/image"));
         if let Some((slot, source)) = slot.zip(program.image.as_ref()) {
-            *slot = crate::image::resolve(source, scenario_dir).into();
+            *slot = crate::files::image::resolve(source, scenario_dir).into();
         }
     }
     let mut commands: Vec<(String, &str, &[String])> = Vec::new();

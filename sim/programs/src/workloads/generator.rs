@@ -23,13 +23,13 @@ const MAX_AMOUNT: u32 = 5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Draft {
     /// An index into the declared operations if there are any, else into [`WorkloadModel::KINDS`].
-    pub(super) kind: usize,
-    pub(super) seed: u32,
+    pub(crate) kind: usize,
+    pub(crate) seed: u32,
     /// A value that is unique within the run.
-    pub(super) value: u64,
-    pub(super) client: u32,
+    pub(crate) value: u64,
+    pub(crate) client: u32,
     /// The number of operations that the client has generated before.
-    pub(super) index: u64,
+    pub(crate) index: u64,
 }
 
 impl Generate for WorkloadModel {

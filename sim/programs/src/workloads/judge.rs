@@ -4,7 +4,7 @@
 use super::Workload;
 use super::declared::Call;
 use super::model::{ACCOUNTS, Answer, INITIAL_BALANCE, Operation};
-use crate::history::{convert_history, find_duplicate_id, violation};
+use crate::workloads::history::{convert_history, find_duplicate_id, violation};
 use squall::check_histories::{BankAnswer, Delivery, History, Operation as Entry, Verdict};
 use squall::engine::monitor::HistoryVerdict;
 

@@ -5,9 +5,10 @@
 //! encoding to `wire.rs`.
 
 pub(crate) mod declared;
-mod generator;
+pub(crate) mod generator;
+pub(crate) mod history;
 mod judge;
-mod model;
+pub(crate) mod model;
 mod pool;
 mod protocol;
 mod settings;

@@ -1,8 +1,8 @@
 //! Validates and completes the settings of a scenario with `config.workload`.
 
 use super::Workload;
+use crate::base::{InvalidSetting, invalid};
 use crate::config::{Client, Config};
-use crate::validate::{InvalidSetting, invalid};
 use squall::check_histories::txn::Level;
 use squall::engine::scenario::Scenario;
 use squall::engine::scenario::tables::{Consistency, Isolation, Phase, TimeLimit};

@@ -1,7 +1,8 @@
 //! Encodes the workloads' requests as JSON, and strictly decodes the `ok` field of their responses.
 
 use super::model::{Answer, Operation, WorkloadModel};
-use crate::client::{LineModel, Outcome, check_acknowledgement, encode_request, whole_number};
+use crate::client::Outcome;
+use crate::server::lines::{LineModel, check_acknowledgement, encode_request, whole_number};
 use crate::server::{Message, Service, Shared};
 use serde_json::{Value, json};
 use squall::check_histories::{

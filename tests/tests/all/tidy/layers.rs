@@ -1,25 +1,27 @@
-//! Checks the direction of imports between the layers of the engine and of the CLI.
+//! Checks the direction of imports between the layers of the engine, of `sim/programs` and of
+//! the CLI.
 
 use super::check_files;
+use squall_tests::workspace::read;
 
-/// The engine's top-level modules, from the bottom up.
-const ENGINE_LAYERS: [&str; 11] = [
-    "base",
-    "config",
-    "env",
-    "api",
-    "faults",
-    "sim",
-    "violation_class",
-    "run",
-    "trace",
-    "subject",
-    "planner",
+/// The engine's layers, from the bottom up.
+const ENGINE_LAYERS: &[&[&str]] = &[
+    &["base"],
+    &["config"],
+    &["env"],
+    &["api"],
+    &["faults"],
+    &["sim"],
+    &["violation_class"],
+    &["run"],
+    &["trace"],
+    &["subject"],
+    &["planner"],
 ];
 
 /// Exceptions to the layering rule. Each entry names an engine file and the higher layer that it
 /// may import from.
-const UPWARD_IMPORTS: [(&str, &str); 11] = [
+const ENGINE_EXCEPTIONS: &[(&str, &str)] = &[
     // Each fault type defines its own section of the scenario and plan file formats.
     ("config/plan/mod.rs", "faults"),
     ("config/scenario/mod.rs", "faults"),
@@ -38,6 +40,58 @@ const UPWARD_IMPORTS: [(&str, &str); 11] = [
     ("subject/mod.rs", "planner"),
 ];
 
+/// The layers of `sim/programs`, from the bottom up. The modules of a layer may import each other.
+const PROGRAMS_LAYERS: &[&[&str]] = &[
+    &["base"],
+    &["files"],
+    &["wire"],
+    &["preview"],
+    &["client"],
+    &["assertions"],
+    &["requests"],
+    &["host", "process"],
+    &["external"],
+    &["rollout"],
+    &["health"],
+    &["validate"],
+    &["server", "workloads"],
+    &["maelstrom"],
+    &["experiments"],
+    &["subject"],
+];
+
+/// Like [`ENGINE_EXCEPTIONS`], for `sim/programs`.
+const PROGRAMS_EXCEPTIONS: &[(&str, &str)] = &[
+    // `Run` owns the state of every part of a run.
+    ("host/run.rs", "experiments"),
+    ("host/run.rs", "external"),
+    ("host/run.rs", "health"),
+    ("host/run.rs", "rollout"),
+    // The tracker asks `Run` whose address a connection has.
+    ("requests/mod.rs", "host"),
+    // Drivers repeat until `checks.responds_within` has enough requests.
+    ("host/progress/mod.rs", "health"),
+    ("host/progress/repetition.rs", "health"),
+    // A supervisor reports exits and panics as they happen.
+    ("process/after_run.rs", "health"),
+    ("process/mod.rs", "health"),
+    ("process/report.rs", "health"),
+    // These read the state of the declared operations.
+    ("health/suspects.rs", "workloads"),
+    ("host/progress/mod.rs", "workloads"),
+    ("host/protocol.rs", "workloads"),
+    // Each protocol offers its own `Subject`.
+    ("maelstrom/mod.rs", "subject"),
+    ("server/mod.rs", "subject"),
+    ("workloads/protocol.rs", "subject"),
+    // The operations of `config.api` are derived in a run.
+    ("workloads/declared/variation.rs", "subject"),
+    // Decoders report the events of requests.
+    ("preview/frames.rs", "requests"),
+    ("preview/http2.rs", "requests"),
+    ("preview/postgres.rs", "requests"),
+];
+
 /// Returns the text after each `crate::` in a file, ignoring the file's unit tests.
 fn crate_paths(text: &str) -> impl Iterator<Item = &str> {
     let code = text.split("#[cfg(test)]\nmod tests").next().unwrap_or(text);
@@ -49,18 +103,57 @@ fn first_segment(path: &str) -> &str {
     path.split(|ch: char| !ch.is_alphanumeric() && ch != '_').next().unwrap_or(path)
 }
 
-#[test]
-fn engine_layers_import_only_from_lower_layers() {
-    let rank = |path: &str| ENGINE_LAYERS.iter().position(|layer| *layer == first_segment(path));
+/// Returns the top-level modules that a path after `crate::` names. `{a, b}` names several.
+fn imported_modules(path: &str) -> Vec<&str> {
+    match path.strip_prefix('{') {
+        Some(list) => list.split(',').map(|item| first_segment(item.trim_start())).collect(),
+        None => vec![first_segment(path)],
+    }
+}
+
+/// Asserts that the files under `root` import from no higher layer, apart from `exceptions`.
+fn check_layers(root: &str, layers: &[&[&str]], exceptions: &[(&str, &str)]) {
+    let rank = |module: &str| layers.iter().position(|layer| layer.contains(&module));
     check_files(".rs", |path, text| {
-        let Some(file) = path.strip_prefix("sim/engine/src/") else { return Vec::new() };
-        let Some(own) = rank(file) else { return Vec::new() };
+        let Some(file) = path.strip_prefix(root) else { return Vec::new() };
+        let Some(own) = rank(first_segment(file)) else { return Vec::new() };
         crate_paths(text)
-            .filter(|import| rank(import).is_some_and(|other| other > own))
-            .filter(|import| !UPWARD_IMPORTS.contains(&(file, first_segment(import))))
-            .map(|import| format!("{path}: imports crate::{import}"))
+            .flat_map(imported_modules)
+            .filter(|module| rank(module).is_some_and(|other| other > own))
+            .filter(|module| !exceptions.contains(&(file, module)))
+            .map(|module| format!("{path}: imports crate::{module}"))
             .collect()
     });
+}
+
+#[test]
+fn engine_layers_import_only_from_lower_layers() {
+    check_layers("sim/engine/src/", ENGINE_LAYERS, ENGINE_EXCEPTIONS);
+}
+
+#[test]
+fn programs_layers_import_only_from_lower_layers() {
+    check_layers("sim/programs/src/", PROGRAMS_LAYERS, PROGRAMS_EXCEPTIONS);
+}
+
+#[test]
+fn every_module_of_programs_has_a_layer() {
+    check_files(".rs", |path, _| {
+        let Some(file) = path.strip_prefix("sim/programs/src/") else { return Vec::new() };
+        if file == "lib.rs" || PROGRAMS_LAYERS.concat().contains(&first_segment(file)) {
+            return Vec::new();
+        }
+        vec![format!("{path}: is in no layer")]
+    });
+}
+
+#[test]
+fn every_exception_of_programs_is_needed() {
+    for (file, module) in PROGRAMS_EXCEPTIONS {
+        let text = read(&format!("sim/programs/src/{file}"));
+        let is_needed = crate_paths(&text).flat_map(imported_modules).any(|other| other == *module);
+        assert!(is_needed, "{file} no longer imports crate::{module}");
+    }
 }
 
 #[test]

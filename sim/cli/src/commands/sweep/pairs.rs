@@ -6,7 +6,7 @@ use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::output::formatting::{format_count, format_number, to_single_line};
 use crate::output::json::VERSION;
-use crate::output::verdict::{format_paragraph, format_row};
+use crate::output::table::{format_paragraph, format_row};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::Planner;

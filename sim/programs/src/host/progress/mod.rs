@@ -198,7 +198,7 @@ impl ClusterProgress {
         let limits = ResponseLimits::of(plan);
         let recovery = limits.map_or(Span::ZERO, ResponseLimits::total);
         let test_recovery =
-            if config.has_tests() { crate::external::recovery_limit(plan) } else { None };
+            if config.has_tests() { crate::base::recovery_limit(plan) } else { None };
         ClusterProgress {
             test_recovery,
             fault_time: (Span::ZERO, Time::ZERO),

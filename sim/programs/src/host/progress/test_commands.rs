@@ -5,7 +5,7 @@
 
 use super::{AssignedCommand, ClusterProgress, CommandPurpose, Status};
 use crate::config::initial_nodes_of;
-use crate::test_templates::{Role, TestCommand};
+use crate::files::test_templates::{Role, TestCommand};
 use squall::engine::scenario::Roster;
 use squall::engine::stream::StreamKind;
 use squall::engine::units::SpanRange;

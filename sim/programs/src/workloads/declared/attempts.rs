@@ -26,18 +26,18 @@ pub(crate) enum Attempt {
 }
 
 #[derive(Default)]
-pub(super) struct Journal {
+pub(crate) struct Journal {
     /// The calls that have reached a node, in order of arrival.
-    pub(super) records: Vec<Record>,
+    pub(crate) records: Vec<Record>,
     by_request: BTreeMap<(Process, u64), usize>,
     successes: VecMap<String, Vec<usize>>,
     /// Whether a final check has received the history. New workload requests are then refused.
     is_closed: bool,
 }
 
-pub(super) struct Record {
+pub(crate) struct Record {
     pub(super) process: Process,
-    pub(super) call: Call,
+    pub(crate) call: Call,
     /// The values of the arguments that come from the results of earlier calls.
     pub(super) inputs: Args,
     /// The ids of the calls that `inputs` come from.
@@ -45,33 +45,33 @@ pub(super) struct Record {
     /// The record indices of the calls whose resources this one addresses, without their ancestors.
     pub(super) targets: Vec<usize>,
     /// `targets`, and the calls whose results led to those.
-    pub(super) ancestors: Vec<usize>,
-    pub(super) session: u32,
+    pub(crate) ancestors: Vec<usize>,
+    pub(crate) session: u32,
     /// False if the call lacked a result or a login.
-    pub(super) was_sent: bool,
+    pub(crate) was_sent: bool,
     /// Whether derived operations leave the resource of this call alone, so that it is read back.
     pub(super) is_reserved: bool,
     /// Whether the resource of this call has been deleted, or was not found.
     pub(super) is_gone: bool,
     /// The last path segment of the response's `Location`.
-    pub(super) location: Option<String>,
+    pub(crate) location: Option<String>,
     pub(super) start: Time,
     pub(super) end: Option<Time>,
     /// The number of attempts that may have taken effect.
     attempts: u32,
-    pub(super) has_failed: bool,
+    pub(crate) has_failed: bool,
     /// The result of the first successful attempt.
-    pub(super) result: Option<Box<CallResult>>,
+    pub(crate) result: Option<Box<CallResult>>,
     /// The JSON of `result` before it was reduced, if a final check needs it.
     whole_result: Option<String>,
     /// The result of a later attempt, if it differs from `result`.
     pub(super) other_result: Option<Value>,
     /// The event at which `result` arrived.
-    pub(super) event: EventId,
+    pub(crate) event: EventId,
     /// The start of the latest response that was no success.
     pub(super) error: Option<String>,
     /// The status of the latest response, or 0.
-    pub(super) status: u16,
+    pub(crate) status: u16,
 }
 
 fn now() -> Time {
@@ -90,7 +90,7 @@ impl Journal {
 }
 
 impl Record {
-    pub(super) fn args(&self) -> Args {
+    pub(crate) fn args(&self) -> Args {
         let mut args = self.call.model_args();
         for (name, arg) in &self.call.args {
             let value = match arg {

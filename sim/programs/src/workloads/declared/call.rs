@@ -1,8 +1,8 @@
 //! One invocation of a declared operation, and its result.
 
-use crate::client::LineModel;
 use crate::config::{is_default, plain_text};
 use crate::preview;
+use crate::server::lines::LineModel;
 use crate::workloads::model::{Answer, Operation, WorkloadModel};
 use crate::workloads::wire;
 use serde::{Deserialize, Serialize};
@@ -25,25 +25,25 @@ pub(crate) struct Call {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) model: Option<Operation>,
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(super) args: BTreeMap<String, Arg>,
+    pub(crate) args: BTreeMap<String, Arg>,
     /// Whether the client repeats the request after a success, as if the response were lost.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(super) twice: bool,
+    pub(crate) twice: bool,
     /// If this call is a final read, the id of the earlier call whose write it must observe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) reads_back: Option<u64>,
+    pub(crate) reads_back: Option<u64>,
     /// The kind of node that gets the call, if the operation has `server`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) server: Option<String>,
     /// The session in which the call is made, if that is not the one of its client.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) session: Option<u32>,
+    pub(crate) session: Option<u32>,
     /// In a script, the index of the node that gets the call, among those of its kind.
     #[serde(skip)]
     pub(crate) replica: Option<usize>,
     /// In a script, the template that replaces the operation's body.
     #[serde(skip)]
-    pub(super) body: Option<String>,
+    pub(crate) body: Option<String>,
 }
 
 /// Omits the fields that release 0.1.4 lacked, so that its plans keep their digests.
@@ -55,7 +55,7 @@ impl Hash for Call {
 
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Arg {
+pub(crate) enum Arg {
     Value(Value),
     /// A text of this many bytes.
     Size(u32),
@@ -74,7 +74,7 @@ pub(crate) struct CallResult {
     pub(crate) model: Option<Answer>,
     /// The result as JSON. In the engine's history, `model` replaces it.
     #[serde(default, skip_serializing_if = "Value::is_null")]
-    pub(super) value: Value,
+    pub(crate) value: Value,
     /// An element that a read of the set returned more than once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) duplicate: Option<u64>,

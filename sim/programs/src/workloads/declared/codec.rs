@@ -4,13 +4,13 @@ use super::call::Args;
 use super::sessions::SessionState;
 use crate::client::grpc;
 use crate::config::{Config, Declaration, Session, expand, percent_encode, plain_text};
-use crate::http1::{Decoder, Part};
-use crate::redirect::{MAX_HOPS, Redirect};
+use crate::wire::http1::{Decoder, Part};
+use crate::wire::redirect::{MAX_HOPS, Redirect};
 use serde_json::Value;
 use squall_config::api::Protos;
 use std::borrow::Cow;
 
-pub(super) fn escape_url(value: &Value) -> String {
+pub(crate) fn escape_url(value: &Value) -> String {
     percent_encode(&plain_text(value))
 }
 

@@ -1,8 +1,8 @@
 //! Validates the keys of sessions, gRPC and awaited read-backs.
 
 use super::codec::Codec;
+use crate::base::{InvalidSetting, invalid};
 use crate::config::{ACCOUNT, Capture, Client, Config, Declaration, Session, expand, is_name};
-use crate::validate::{InvalidSetting, invalid};
 use squall::engine::scenario::tables::{Arrivals, Consistency, TimeLimit};
 use squall::engine::scenario::{Roster, Scenario};
 

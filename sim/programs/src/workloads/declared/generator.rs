@@ -131,7 +131,7 @@ impl DeclaredWorkload {
     }
 
     /// Returns a call that is sent once, and whose arguments get the latest results.
-    pub(super) fn generate_latest(&self, draft: Draft) -> Call {
+    pub(crate) fn generate_latest(&self, draft: Draft) -> Call {
         let mut call = Call { twice: false, ..self.generate(draft) };
         for arg in call.args.values_mut() {
             if let Arg::Result { id, .. } = arg {

@@ -16,16 +16,15 @@ mod read_backs;
 mod recovery;
 mod resources;
 mod results;
-mod scripted;
 mod sessions;
 mod settings;
 mod source;
 mod transport;
 mod variation;
 
-pub(crate) use attempts::Attempt;
-pub(crate) use call::{Args, Call, CallResult, call_of};
-pub(crate) use codec::{Codec, Hop, Invocation};
+pub(crate) use attempts::{Attempt, Record};
+pub(crate) use call::{Arg, Args, Call, CallResult, call_of};
+pub(crate) use codec::{Codec, Hop, Invocation, escape_url};
 pub(crate) use generator::example_value;
 pub(crate) use read_backs::Loss;
 pub(crate) use sessions::SessionState;
@@ -36,6 +35,7 @@ pub(crate) use source::with_source_operations;
 pub(crate) use variation::Variation;
 
 use super::{Generator, Workload};
+use crate::base::Rules;
 use crate::config::{Client, Config, Declarations};
 use attempts::Journal;
 use squall::engine::plan::Plan;
@@ -45,7 +45,7 @@ use std::cell::{Cell, RefCell};
 
 /// The declared operations of one run.
 pub(crate) struct DeclaredWorkload {
-    declarations: Declarations,
+    pub(crate) declarations: Declarations,
     client: Client,
     workload: Option<Workload>,
     /// The operation generator for `workload`, or `None` if the run uses the default model.
@@ -63,21 +63,19 @@ pub(crate) struct DeclaredWorkload {
     /// The names of the operations that are some `read_back`.
     readers: Vec<String>,
     recovery_limit: Span,
+    pub(crate) rules: Rules,
     sessions: RefCell<VecMap<u32, SessionState>>,
     pub(crate) read_backs: RefCell<read_backs::ReadBacks>,
-    journal: RefCell<Journal>,
+    pub(crate) journal: RefCell<Journal>,
     schedule: RefCell<recovery::Schedule>,
     pointers: RefCell<pointers::Matches>,
-    /// Set for a plan from before release 0.1.5, in which a read that returns `false` has found
-    /// nothing, and no redirect is followed.
-    pub(crate) has_old_rules: Cell<bool>,
     /// Set once a script sends the calls. They are then never repeated, and keep whole results.
-    is_scripted: Cell<bool>,
+    pub(crate) is_scripted: Cell<bool>,
 }
 
 impl DeclaredWorkload {
     /// Returns `None` if `config` declares no operation.
-    pub(crate) fn new(plan: &Plan, config: Config) -> Option<DeclaredWorkload> {
+    pub(crate) fn new(plan: &Plan, config: Config, rules: Rules) -> Option<DeclaredWorkload> {
         if config.operations.is_empty() {
             return None;
         }
@@ -90,7 +88,7 @@ impl DeclaredWorkload {
             codec: Codec::new(&config, "".as_ref()).expect("`protos` has been validated"),
             captured: config.captured_names(),
             readers: config.operations.values().filter_map(|it| it.read_back.clone()).collect(),
-            recovery_limit: crate::external::recovery_limit(plan).unwrap_or_default(),
+            recovery_limit: crate::base::recovery_limit(plan).unwrap_or_default(),
             sessions: RefCell::default(),
             read_backs: RefCell::default(),
             enabled: enabled.map(|(index, _)| index).collect(),
@@ -105,7 +103,7 @@ impl DeclaredWorkload {
             journal: RefCell::default(),
             schedule: RefCell::default(),
             pointers: RefCell::default(),
-            has_old_rules: Cell::default(),
+            rules,
             is_scripted: Cell::default(),
         })
     }

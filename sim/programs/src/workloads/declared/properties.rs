@@ -3,7 +3,7 @@
 
 use super::DeclaredWorkload;
 use super::attempts::Record;
-use crate::history::violation;
+use crate::workloads::history::violation;
 use crate::workloads::judge::{self, WorkloadHistory};
 use crate::workloads::model::Operation;
 use squall::check_histories::GrowingSetOp;
@@ -84,7 +84,7 @@ impl DeclaredWorkload {
         {
             let other = super::results::describe(other);
             ("applied-twice", format!("returned {result}, and {other} when it was repeated"), None)
-        } else if result.is_empty() || self.has_old_rules.get() && result.value == false {
+        } else if result.is_empty() || !self.rules.compares_recovery && result.value == false {
             // A read in an explicit session is awaited, and judged when its time has run out.
             let index = find(call.reads_back.filter(|_| call.session.is_none())?)?;
             let write = &entries[index];

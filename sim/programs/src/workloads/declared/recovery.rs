@@ -5,7 +5,7 @@
 
 use super::DeclaredWorkload;
 use super::call::Call;
-use crate::health::{Round, TRIES, Try};
+use crate::requests::{Round, TRIES, Try};
 use crate::workloads::generator::Draft;
 use crate::workloads::judge::WorkloadHistory;
 use squall::engine::processes::{REFUSABLE_CLASS, TryContext};
@@ -164,11 +164,11 @@ impl DeclaredWorkload {
         steps.push_back(name.to_string());
     }
 
-    pub(super) fn kind_of(&self, name: &str) -> usize {
+    pub(crate) fn kind_of(&self, name: &str) -> usize {
         self.declarations.keys().position(|it| it == name).expect("the operation is declared")
     }
 
-    pub(super) fn generate_try(&self, name: &str, client: u32, index: usize) -> Call {
+    pub(crate) fn generate_try(&self, name: &str, client: u32, index: usize) -> Call {
         self.generate_latest(Draft {
             kind: self.kind_of(name),
             ..self.final_draft(client, index).0

@@ -63,7 +63,7 @@ impl DeclaredWorkload {
                 all.push((name, of, *id));
             }
         }
-        if !self.has_old_rules.get() {
+        if self.rules.compares_recovery {
             squall::sorted::sort_small_by_key(&mut all, |it| {
                 (call.reads_back != Some(it.2), DEPTH_MAX - self.depth_of(it.1, DEPTH_MAX))
             });
@@ -85,7 +85,7 @@ impl DeclaredWorkload {
             let (_, pointer) =
                 self.declarations[&call.name].args[name].source().unwrap_or_default();
             let value_at = |index: usize| Some((index, journal.records[index].select(pointer)?));
-            let is_independent = self.has_old_rules.get() || seen.contains(&(of, pointer));
+            let is_independent = !self.rules.compares_recovery || seen.contains(&(of, pointer));
             seen.push((of, pointer));
             let related = record
                 .ancestors

@@ -18,7 +18,7 @@ impl DeclaredWorkload {
     /// check needs that.
     pub(super) fn reduce(&self, name: &str, value: &mut Value) -> Option<String> {
         let text = value.to_string();
-        if text.len() <= WHOLE_SIZE_MAX || self.has_old_rules.get() || self.is_scripted.get() {
+        if text.len() <= WHOLE_SIZE_MAX || !self.rules.compares_recovery || self.is_scripted.get() {
             return None;
         }
         let mut hasher = FixedHasher::new();

@@ -127,17 +127,17 @@ impl DeclaredWorkload {
         })
     }
 
-    pub(super) fn is_step(&self, name: &str) -> bool {
+    pub(crate) fn is_step(&self, name: &str) -> bool {
         self.codec.session.as_ref().is_some_and(|it| it.steps().any(|step| step == name))
     }
 
     /// Returns the steps that a session has yet to take.
-    pub(super) fn remaining_steps(&self, number: u32) -> impl Iterator<Item = &String> {
+    pub(crate) fn remaining_steps(&self, number: u32) -> impl Iterator<Item = &String> {
         self.codec.session.iter().flat_map(Session::steps).skip(self.session(number).next)
     }
 
     /// Makes a session that is logged in repeat its login.
-    pub(super) fn log_out(&self, number: u32) {
+    pub(crate) fn log_out(&self, number: u32) {
         if let Some(session) = &self.codec.session
             && self.remaining_steps(number).next().is_none()
         {

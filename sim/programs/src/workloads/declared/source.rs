@@ -3,7 +3,7 @@
 //! Plans are made before any program runs, so a client cannot declare operations at run time.
 
 use crate::config::Config;
-use crate::project;
+use crate::files::project;
 use squall::engine::scenario::error::Position;
 use squall::engine::scenario::{Document, ScenarioError};
 use std::path::Path;

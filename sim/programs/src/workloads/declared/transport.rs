@@ -74,7 +74,7 @@ impl DeclaredWorkload {
         hop: &Hop,
         is_own_server: &dyn Fn(&str, u16) -> bool,
     ) -> Option<(Hop, Vec<u8>)> {
-        if self.has_old_rules.get() {
+        if !self.rules.compares_recovery {
             return None;
         }
         let args = self.journal.borrow_mut().record_of(request).args();

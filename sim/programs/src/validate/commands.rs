@@ -1,9 +1,9 @@
 //! Validates the start order of programs, and their `init` commands, setup commands, drivers and
 //! final checks.
 
+use crate::base::{InvalidSetting, invalid};
 use crate::config::{Config, Program, Restart, Start, kind_of, select_nodes};
-use crate::placeholders;
-use crate::validate::{InvalidSetting, invalid};
+use crate::process::placeholders;
 use squall::engine::scenario::{Roster, Scenario};
 use squall::sorted::VecSet;
 
@@ -12,7 +12,7 @@ pub(crate) fn validate(
     config: &Config,
     roster: &Roster,
 ) -> Result<(), InvalidSetting> {
-    crate::address::validate(config, roster)?;
+    crate::base::address::validate(config, roster)?;
     if config.has_tests() && config.start == Start::Boot {
         let message = "a `test` must pass before the faults, so it needs `start = \"ready\"`";
         return invalid(&["config", "start"], message);

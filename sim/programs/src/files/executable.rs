@@ -1,8 +1,8 @@
 //! Finds programs and scripts on the host, and checks that they can be executed.
 
+use super::needs;
+use super::project::{self, host_path};
 use crate::config::Program;
-use crate::needs;
-use crate::project::{self, host_path};
 use squall::engine::subject::PlanError;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -90,7 +90,9 @@ pub(crate) fn resolve_command(
             if let Some(path) = locate_on_user_path(word) {
                 *word = path;
             }
-        } else if (index == 0 || is_host_script(word)) && !crate::copy::provides(program, word) {
+        } else if (index == 0 || is_host_script(word))
+            && !crate::files::copy::provides(program, word)
+        {
             *word = project::plan_path(&resolve_path(word, scenario_dir));
         }
     }
@@ -100,7 +102,7 @@ pub(crate) fn resolve_command(
 /// Returns true if the executable `word` is on the node's disk or in its image, not on the host.
 pub(crate) fn is_on_node(word: &str, program: &Program) -> bool {
     program.has_image()
-        || word.contains('/') && crate::copy::provides(program, word)
+        || word.contains('/') && crate::files::copy::provides(program, word)
         || word.starts_with("/srv/") && locate(word).is_none()
 }
 

@@ -1,10 +1,8 @@
 //! Connects `squall_experiments` to a run: prepares its task, and applies its verdict.
 
-use super::plan_config::SplitPlan;
-use crate::assertions::warning;
+use crate::assertions::{LateFailure, warning};
+use crate::base::recovery_limit;
 use crate::config::Config;
-use crate::external::recovery_limit;
-use crate::health::LateFailure;
 use squall::engine::plan::Plan;
 use squall::engine::run::{Ending, Outcome};
 use squall::engine::scenario::tables::Denial;
@@ -13,8 +11,7 @@ use squall::engine::subject::{PlanError, PlanKey, ProgramPlan, RunOptions};
 use squall::prelude::PropertyFailure;
 use squall_experiments::{Experiment, Failure, Masks, Runner, Task, Trial};
 
-pub(super) fn validate(plan: &Plan) -> Result<(), String> {
-    let experiment = SplitPlan::new(plan).map_err(|error| error.0)?.experiment;
+pub(crate) fn validate(plan: &Plan, experiment: Option<Experiment>) -> Result<(), String> {
     let Some(experiment) = experiment else { return Ok(()) };
     let result = experiment
         .validate(&Config::of_plan(plan).unwrap_or_default(), &Roster::new(&plan.cluster, &[]));
@@ -23,7 +20,7 @@ pub(super) fn validate(plan: &Plan) -> Result<(), String> {
 
 /// Gives an experiment a prefix cache of its own if it has none, so that its references share its
 /// boot. The experiment itself still runs from the start.
-pub(super) fn share_boot(plan: &Plan, options: &mut RunOptions<'_>) {
+pub(crate) fn share_boot(plan: &Plan, options: &mut RunOptions<'_>) {
     let cache = &mut options.handles.prefix_cache;
     if ProgramPlan(plan).has(PlanKey::Experiment)
         && cache.as_ref().is_none_or(|it| it.is_bypassed())
@@ -32,7 +29,7 @@ pub(super) fn share_boot(plan: &Plan, options: &mut RunOptions<'_>) {
     }
 }
 
-pub(super) fn create_task(
+pub(crate) fn create_task(
     plan: &Plan,
     config: &Config,
     experiment: Option<Experiment>,
@@ -48,7 +45,7 @@ pub(super) fn create_task(
 }
 
 /// Judges the experiment and the replicas of a run that has no other violation.
-pub(super) fn judge(
+pub(crate) fn judge(
     plan: &Plan,
     trial: Option<Trial>,
     outcome: &mut Outcome,

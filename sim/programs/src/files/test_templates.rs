@@ -3,10 +3,10 @@
 //! A plan lists all of them in `config.test_commands`. The run selects and schedules them by its
 //! seed, in `host/progress/test_commands.rs`.
 
+use super::executable::is_executable;
+use super::{image, project};
+use crate::base::InvalidSetting;
 use crate::config::{Config, Program, Start};
-use crate::executable::is_executable;
-use crate::validate::InvalidSetting;
-use crate::{image, project};
 use serde::{Deserialize, Serialize};
 use squall::engine::scenario::tables::Nodes;
 use squall::engine::scenario::{Roster, Scenario};
@@ -184,7 +184,8 @@ impl<'a> NodeFiles<'a> {
         let own = program.working_dir.as_deref();
         let dir = image.map_or(Some("srv"), |it| own.or(it.config.working_dir.as_deref()));
         let working_dir = Path::new("/").join(dir.unwrap_or_default());
-        let binds = program.mounts.iter().filter(|(_, from)| crate::mounts::is_host_path(from));
+        let binds =
+            program.mounts.iter().filter(|(_, from)| crate::files::mounts::is_host_path(from));
         let copies = program
             .copy
             .iter()

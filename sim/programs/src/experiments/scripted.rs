@@ -1,11 +1,8 @@
 //! Lets the script of an experiment send declared operations, and act on the run's nodes.
 
-use super::attempts::Record;
-use super::call::{Arg, Call};
-use super::codec::escape_url;
-use super::{DeclaredWorkload, example_value};
 use crate::config::{Argument, expand, initial_nodes_of};
 use crate::host::Run;
+use crate::workloads::declared::{Arg, Call, DeclaredWorkload, Record, escape_url, example_value};
 use crate::workloads::generator::Draft;
 use crate::workloads::model::Operation;
 use crate::{preview, server};

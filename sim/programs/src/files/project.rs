@@ -4,7 +4,7 @@
 //! `PLACE-up`, and so on. A plan with [`SOURCE_KEY`] takes its files from elsewhere, so each
 //! method of the subject calls [`enter`] before it looks at a file.
 
-use crate::needs::cache_root;
+use super::needs::cache_root;
 use serde_json::Value;
 use squall::engine::subject::{PlanError, PlanKey};
 use squall_tracer::portability::{Archive, HostFiles};

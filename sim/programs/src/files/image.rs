@@ -1,8 +1,8 @@
 //! Loads the images that programs name, and combines their settings with the scenario's.
 
+use super::needs::cache_root;
+use super::project::{self, host_path};
 use crate::config::{Config, Program};
-use crate::needs::cache_root;
-use crate::project::{self, host_path};
 use squall::engine::subject::PlanError;
 use squall::engine::units::NonZeroSpan;
 use squall::prelude::Span;

@@ -3,8 +3,8 @@
 //! `{"id":7,"ok":null}`. A response has `"fail"` instead of `"ok"` if the operation had no effect,
 //! and `"unknown"` if it may have had one.
 
-use super::Outcome;
-use crate::server::{Answer, Message, Operation, Service, Shared};
+use super::{Answer, Message, Operation, Service, Shared};
+use crate::client::Outcome;
 use serde_json::{Map, Value, json};
 use squall::models::{LockAnswer, LockOp, SetAnswer, SetOp};
 use squall::prelude::{KvAnswer, KvOp, Model, Reply, Request};
@@ -89,7 +89,7 @@ const ONE_RESULT: &str = "exactly one of `ok`, `fail` and `unknown`";
 
 /// Classifies a line that a client program printed. `pending` looks up an unanswered operation by
 /// its id.
-pub(crate) fn parse<M: LineModel>(
+pub(crate) fn parse_line<M: LineModel>(
     line: &str,
     pending: impl Fn(u64) -> Option<M::Operation>,
 ) -> Line<M::Answer> {
@@ -208,7 +208,7 @@ mod tests {
     /// Parses a line while a read (id 1), a write (2) and a compare-and-set (3) are pending.
     fn parsed(line: &str) -> Line {
         let key = Key(0);
-        parse::<Service>(line, |id| match id {
+        parse_line::<Service>(line, |id| match id {
             1 => Some(Operation::Key(KvOp::Read { key })),
             2 => Some(Operation::Key(KvOp::Write { key, value: 5 })),
             3 => Some(Operation::Key(KvOp::Cas { key, expected: 5, new: 6 })),

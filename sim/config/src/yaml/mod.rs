@@ -1,8 +1,11 @@
 //! Parses YAML into a tree with line numbers, resolving aliases and merge keys.
 
-use super::ComposeError;
-use super::scalars;
-use super::source::{Expansion, Location, Remarks};
+mod scalars;
+mod source;
+
+pub(crate) use source::Expansion;
+pub use source::{ComposeError, Location, Remarks, read_text};
+
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
 use std::collections::BTreeMap;
 
@@ -12,15 +15,15 @@ const NODE_BYTES: usize = 64;
 
 /// A value. In a mapping, its location is that of its key.
 #[derive(Clone, Debug)]
-pub(super) struct Node {
-    pub(super) at: Location,
-    pub(super) value: Value,
+pub(crate) struct Node {
+    pub(crate) at: Location,
+    pub(crate) value: Value,
     /// Whether the value is tagged `!override` or `!reset`, so that it is not merged with others.
-    pub(super) replaces: bool,
+    pub(crate) replaces: bool,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Value {
+pub(crate) enum Value {
     Null,
     Text(String),
     /// A number or a boolean, as its canonical text.
@@ -30,43 +33,43 @@ pub(super) enum Value {
 }
 
 impl Node {
-    pub(super) fn new(at: &Location, value: Value) -> Node {
+    pub(crate) fn new(at: &Location, value: Value) -> Node {
         Node { at: at.clone(), value, replaces: false }
     }
 
     /// Returns another value at the same location.
-    pub(super) fn with(&self, value: Value) -> Node {
+    pub(crate) fn with(&self, value: Value) -> Node {
         Node::new(&self.at, value)
     }
 
-    pub(super) fn with_text(&self, text: &str) -> Node {
+    pub(crate) fn with_text(&self, text: &str) -> Node {
         self.with(Value::Text(text.to_string()))
     }
 
     /// Returns a mapping whose only entry is this value.
-    pub(super) fn under(self, key: &str) -> Node {
+    pub(crate) fn under(self, key: &str) -> Node {
         Node::new(&self.at.clone(), Value::Map(vec![(key.to_string(), self)]))
     }
 
     /// Returns the entries of a mapping. Other values have none.
-    pub(super) fn entries(&self) -> &[(String, Node)] {
+    pub(crate) fn entries(&self) -> &[(String, Node)] {
         if let Value::Map(entries) = &self.value { entries } else { &[] }
     }
 
-    pub(super) fn entries_mut(&mut self) -> &mut [(String, Node)] {
+    pub(crate) fn entries_mut(&mut self) -> &mut [(String, Node)] {
         if let Value::Map(entries) = &mut self.value { entries } else { &mut [] }
     }
 
-    pub(super) fn get(&self, key: &str) -> Option<&Node> {
+    pub(crate) fn get(&self, key: &str) -> Option<&Node> {
         self.entries().iter().find(|(name, _)| name == key).map(|(_, node)| node)
     }
 
-    pub(super) fn get_mut(&mut self, key: &str) -> Option<&mut Node> {
+    pub(crate) fn get_mut(&mut self, key: &str) -> Option<&mut Node> {
         self.entries_mut().iter_mut().find(|(name, _)| name == key).map(|(_, node)| node)
     }
 
     /// Adds or replaces an entry of a mapping.
-    pub(super) fn set(&mut self, key: &str, node: Node) {
+    pub(crate) fn set(&mut self, key: &str, node: Node) {
         if let Some(old) = self.get_mut(key) {
             *old = node;
         } else if let Value::Map(entries) = &mut self.value {
@@ -76,7 +79,7 @@ impl Node {
 
     /// Appends entries to a mapping, without a linear search for each. For a key that is already
     /// there, calls `combine` with the key, the old value and the new one.
-    pub(super) fn extend(
+    pub(crate) fn extend(
         &mut self,
         others: Vec<(String, Node)>,
         combine: &dyn Fn(&str, &mut Node, Node),
@@ -94,12 +97,12 @@ impl Node {
     }
 
     /// Removes and returns an entry of a mapping. Returns `None` if the entry's value is null.
-    pub(super) fn remove(&mut self, key: &str) -> Option<Node> {
+    pub(crate) fn remove(&mut self, key: &str) -> Option<Node> {
         if let Value::Map(entries) = &mut self.value { take_entry(entries, key) } else { None }
     }
 
     /// Returns the error for a value of the wrong type.
-    pub(super) fn expected(&self, what: &str) -> ComposeError {
+    pub(crate) fn expected(&self, what: &str) -> ComposeError {
         let found = match &self.value {
             Value::Null => "nothing".to_string(),
             Value::Text(text) | Value::Literal(text) => {
@@ -111,14 +114,14 @@ impl Node {
         self.at.error(format!("expected {what}, found {found}"))
     }
 
-    pub(super) fn text(&self) -> Result<&str, ComposeError> {
+    pub(crate) fn text(&self) -> Result<&str, ComposeError> {
         match &self.value {
             Value::Text(text) | Value::Literal(text) => Ok(text),
             _ => Err(self.expected("a string")),
         }
     }
 
-    pub(super) fn boolean(&self) -> Result<bool, ComposeError> {
+    pub(crate) fn boolean(&self) -> Result<bool, ComposeError> {
         match self.text().map(str::to_ascii_lowercase).as_deref() {
             Ok("true" | "yes" | "on") => Ok(true),
             Ok("false" | "no" | "off") => Ok(false),
@@ -126,13 +129,13 @@ impl Node {
         }
     }
 
-    pub(super) fn count(&self) -> Result<u32, ComposeError> {
+    pub(crate) fn count(&self) -> Result<u32, ComposeError> {
         let count = self.text().ok().and_then(|text| text.parse().ok());
         count.ok_or_else(|| self.expected("a whole number"))
     }
 
     /// Returns the items of a list. A string counts as a list of one.
-    pub(super) fn into_list(self) -> Result<Vec<Node>, ComposeError> {
+    pub(crate) fn into_list(self) -> Result<Vec<Node>, ComposeError> {
         match self.value {
             Value::List(items) => Ok(items),
             Value::Text(_) => Ok(vec![self]),
@@ -141,7 +144,7 @@ impl Node {
     }
 
     /// Returns the entries of a mapping, which remarks will call `path`.
-    pub(super) fn into_fields(self, path: &str) -> Result<Fields, ComposeError> {
+    pub(crate) fn into_fields(self, path: &str) -> Result<Fields, ComposeError> {
         let entries = match self.value {
             Value::Map(entries) => entries,
             Value::Null => Vec::new(),
@@ -151,13 +154,13 @@ impl Node {
     }
 
     /// Sets the source location of this value and its nested values to `at`.
-    pub(super) fn relocate(&mut self, at: &Location) {
+    pub(crate) fn relocate(&mut self, at: &Location) {
         self.at = at.clone();
         self.entries_mut().iter_mut().for_each(|(_, node)| node.relocate(at));
     }
 
     /// Returns the approximate memory of a copy, in bytes.
-    pub(super) fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         let contents = match &self.value {
             Value::Null => 0,
             Value::Text(text) | Value::Literal(text) => text.len(),
@@ -184,24 +187,24 @@ fn take_entry(entries: &mut Vec<(String, Node)>, key: &str) -> Option<Node> {
 
 /// The entries of a mapping that have not been translated yet.
 #[derive(Debug)]
-pub(super) struct Fields {
+pub(crate) struct Fields {
     path: String,
-    pub(super) entries: Vec<(String, Node)>,
+    pub(crate) entries: Vec<(String, Node)>,
 }
 
 impl Fields {
     /// Removes a key. One without a value counts as absent.
-    pub(super) fn take(&mut self, key: &str) -> Option<Node> {
+    pub(crate) fn take(&mut self, key: &str) -> Option<Node> {
         take_entry(&mut self.entries, key)
     }
 
     /// Removes a key whose value is a list.
-    pub(super) fn take_list(&mut self, key: &str) -> Result<Vec<Node>, ComposeError> {
+    pub(crate) fn take_list(&mut self, key: &str) -> Result<Vec<Node>, ComposeError> {
         self.take(key).map_or(Ok(Vec::new()), Node::into_list)
     }
 
     /// Removes a key whose value is a mapping.
-    pub(super) fn take_fields(&mut self, key: &str) -> Result<Fields, ComposeError> {
+    pub(crate) fn take_fields(&mut self, key: &str) -> Result<Fields, ComposeError> {
         let path = self.path_of(key);
         match self.take(key) {
             Some(node) => node.into_fields(&path),
@@ -210,22 +213,22 @@ impl Fields {
     }
 
     /// Removes a key whose value is a string. An empty one counts as absent.
-    pub(super) fn take_text(&mut self, key: &str) -> Result<Option<String>, ComposeError> {
+    pub(crate) fn take_text(&mut self, key: &str) -> Result<Option<String>, ComposeError> {
         let Some(node) = self.take(key) else { return Ok(None) };
         Ok(Some(node.text()?.to_string()).filter(|text| !text.is_empty()))
     }
 
     /// Removes keys that do not affect what a running program experiences.
-    pub(super) fn discard(&mut self, keys: &[&str]) {
+    pub(crate) fn discard(&mut self, keys: &[&str]) {
         self.entries.retain(|(key, _)| !keys.contains(&key.as_str()));
     }
 
-    pub(super) fn path_of(&self, key: &str) -> String {
+    pub(crate) fn path_of(&self, key: &str) -> String {
         if self.path.is_empty() { key.to_string() } else { format!("{}.{key}", self.path) }
     }
 
     /// Reports the remaining keys as untranslated, except for extension fields.
-    pub(super) fn finish(self, remarks: &mut Remarks) {
+    pub(crate) fn finish(self, remarks: &mut Remarks) {
         for (key, node) in self.entries.iter().filter(|(key, _)| !key.starts_with("x-")) {
             remarks.skip(&node.at, self.path_of(key));
         }
@@ -233,7 +236,7 @@ impl Fields {
 }
 
 /// Parses a YAML file, and returns its non-empty documents.
-pub(super) fn parse(text: &str, start: &Location) -> Result<Vec<Node>, ComposeError> {
+pub(crate) fn parse(text: &str, start: &Location) -> Result<Vec<Node>, ComposeError> {
     let has_false_space = |line: &str| {
         let is_comment = line.trim_start().starts_with('#');
         let after_key = line.split_once(':').map_or("", |(_, rest)| rest);

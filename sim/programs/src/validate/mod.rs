@@ -1,32 +1,20 @@
 //! Checks that a scenario can be run with its programs.
 
+mod commands;
+
+pub(crate) use commands::validate as validate_commands;
+
+use crate::base::{InvalidSetting, invalid};
+use crate::client;
 use crate::config::{Client, Config, Limits, Program};
-use crate::image::parse_signal;
-use crate::{client, placeholders, validate_commands};
+use crate::files::image::parse_signal;
+use crate::process::placeholders;
 use squall::engine::scenario::fault::{Disk, KindSpec};
 use squall::engine::scenario::{Roster, Scenario};
 use squall::prelude::Ratio;
 
 /// The smallest allowed `limits.memory` or `limits.disk`, in bytes. No program can start with less.
 const MIN_LIMIT: u64 = 1_000_000;
-
-/// A validation error for one key of a scenario.
-#[derive(Debug)]
-pub(crate) struct InvalidSetting {
-    /// The path of the invalid key, such as `["config", "asks"]`.
-    pub(crate) path: Vec<String>,
-    pub(crate) message: String,
-}
-
-impl InvalidSetting {
-    pub(crate) fn new(path: &[&str], message: String) -> InvalidSetting {
-        InvalidSetting { path: path.iter().map(ToString::to_string).collect(), message }
-    }
-}
-
-pub(crate) fn invalid(path: &[&str], message: impl Into<String>) -> Result<(), InvalidSetting> {
-    Err(InvalidSetting::new(path, message.into()))
-}
 
 pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
     let roster = Roster::new(&scenario.cluster, &[]);
@@ -51,7 +39,7 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
             return invalid(&["config", "programs", kind, "routes"], message);
         }
     }
-    validate_commands::validate(scenario, config, &roster)?;
+    validate_commands(scenario, config, &roster)?;
     crate::external::validate(scenario, config, &roster, false)?;
     validate_target_kind(scenario, config)?;
     validate_client_kind(scenario, config)?;
@@ -174,12 +162,13 @@ fn validate_container(
         return invalid("working_dir", format!("`{path}` must be an absolute path"));
     }
     if let Some(path) =
-        program.host_working_dir().filter(|it| !crate::project::host_path(it).is_dir())
+        program.host_working_dir().filter(|it| !crate::files::project::host_path(it).is_dir())
     {
         return invalid("working_dir", format!("`{path}` is not a directory of the host"));
     }
     for (target, source) in &program.mounts {
-        if source.is_empty() || source.contains('/') && !crate::mounts::is_host_path(source) {
+        if source.is_empty() || source.contains('/') && !crate::files::mounts::is_host_path(source)
+        {
             return invalid(
                 "mounts",
                 format!("`{source}` must be a name, or begin with `.` or `/`"),

@@ -1,8 +1,8 @@
 //! Lists the host files that the `copy` setting puts on a node's disk.
 
+use super::executable::is_executable;
+use super::project::{host_path, real_path};
 use crate::config::Program;
-use crate::executable::is_executable;
-use crate::project::{host_path, real_path};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -76,7 +76,7 @@ pub(crate) fn provides(program: &Program, path: &str) -> bool {
     let is_copied = |(name, source): (&String, &String)| {
         relative(path).strip_prefix(relative(name)).is_ok_and(|rest| {
             rest.as_os_str().is_empty()
-                || crate::project::host_path(Path::new(source).join(rest)).is_file()
+                || crate::files::project::host_path(Path::new(source).join(rest)).is_file()
         })
     };
     program.files.keys().any(|name| relative(name) == relative(path))

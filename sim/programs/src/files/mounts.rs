@@ -1,9 +1,9 @@
 //! Decides the initial contents of the programs' `mounts`, and which are shared between nodes.
 
+use super::needs::cache_root;
+use super::{copy, image, project};
+use crate::base::InvalidSetting;
 use crate::config::{Config, Program, kind_of};
-use crate::needs::cache_root;
-use crate::validate::InvalidSetting;
-use crate::{copy, image, project};
 use squall::engine::scenario::Roster;
 use squall_tracer::image::{HostCopy, Image};
 use squall_tracer::ipc::Mount;

@@ -1,9 +1,9 @@
 //! Implements `[config.needs]`: locates the software that a scenario requires, and suggests how to
 //! install it.
 
+use super::executable::{locate, locate_on_user_path};
+use crate::base::{InvalidSetting, invalid};
 use crate::config::{Need, Needs};
-use crate::executable::{locate, locate_on_user_path};
-use crate::validate::{InvalidSetting, invalid};
 use serde_json::Value;
 use squall::engine::subject::Finding;
 use std::fs;
@@ -13,7 +13,7 @@ const PLACEHOLDER_START: &str = "{needs.";
 
 /// Returns the directory in which the software is installed.
 pub(crate) fn installation(need: &Need, name: &str) -> Option<PathBuf> {
-    if let Some(archive) = crate::project::archive() {
+    if let Some(archive) = crate::files::project::archive() {
         return archive.needs.iter().find(|it| it.0 == name).map(|it| it.1.clone());
     }
     let mut candidates = match (user_installation(name), &need.debian, &need.dir) {

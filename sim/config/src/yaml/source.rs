@@ -18,15 +18,15 @@ pub struct ComposeError(pub String);
 pub struct Location {
     file: Rc<str>,
     /// From 1.
-    pub(super) line: usize,
+    pub(crate) line: usize,
 }
 
 impl Location {
-    pub(super) fn start_of(file: &Path) -> Location {
+    pub(crate) fn start_of(file: &Path) -> Location {
         Location { file: file.display().to_string().into(), line: 1 }
     }
 
-    pub(super) fn with_line(&self, line: usize) -> Location {
+    pub(crate) fn with_line(&self, line: usize) -> Location {
         Location { file: Rc::clone(&self.file), line }
     }
 
@@ -43,11 +43,11 @@ impl fmt::Display for Location {
 
 /// Counts the bytes copied to expand references. The total can be exponential in the file's size.
 #[derive(Default)]
-pub(super) struct Expansion(Cell<usize>);
+pub(crate) struct Expansion(Cell<usize>);
 
 impl Expansion {
     /// Counts `bytes` copied at `at`. `references` is the plural noun that the error message uses.
-    pub(super) fn add(
+    pub(crate) fn add(
         &self,
         bytes: usize,
         references: &str,
@@ -76,16 +76,16 @@ pub struct Remarks {
 }
 
 impl Remarks {
-    pub(super) fn skip(&mut self, at: &Location, key: impl Into<String>) {
+    pub(crate) fn skip(&mut self, at: &Location, key: impl Into<String>) {
         self.untranslated.push((at.clone(), key.into()));
     }
 
-    pub(super) fn note(&mut self, at: &Location, text: impl Into<String>) {
+    pub(crate) fn note(&mut self, at: &Location, text: impl Into<String>) {
         self.notes.push((at.clone(), text.into()));
     }
 
     /// Sorts by line and removes repetitions.
-    pub(super) fn sort(&mut self) {
+    pub(crate) fn sort(&mut self) {
         for list in [&mut self.untranslated, &mut self.notes, &mut self.shell_variables] {
             list.sort();
             list.dedup();

@@ -1,9 +1,9 @@
 //! Implements the property `logs`. It fails if a program prints a string from its `fail_on`
 //! setting, or if it reports a data race or undefined behaviour.
 
-use crate::assertions::{FirstFailure, is_property};
-use crate::race_reports::{RaceReports, Report};
-use crate::{preview, sanitizers};
+use super::race_reports::{RaceReports, Report};
+use super::{FirstFailure, is_property, sanitizers};
+use crate::preview;
 use squall::engine::run::Outcome;
 use squall::engine::scenario::Roster;
 use squall::logs::{self, Level};

@@ -1,9 +1,9 @@
 //! Checks whether the host can run programs, and suggests a fix for each problem.
 
-use crate::address::address_of;
+use crate::base::address::address_of;
 use crate::config::{Config, Program};
-use crate::executable::{check_installed, has_script_extension, is_on_node};
-use crate::needs;
+use crate::files::executable::{check_installed, has_script_extension, is_on_node};
+use crate::files::needs;
 use squall::engine::scenario::Roster;
 use squall::engine::subject::Finding;
 use squall::prelude::NodeId;
@@ -40,7 +40,7 @@ pub(crate) fn missing_programs(config: &Config, roster: &Roster) -> Vec<Finding>
             && !needs::has_placeholder(word)
             && let Err(error) = check_installed(word)
         {
-            let word = crate::project::real_word(word);
+            let word = crate::files::project::real_word(word);
             findings.push(Finding::missing(&format!("cannot run {word}"), &error.0));
         }
         if let Some(script) = config.programs.get(kind).and_then(|it| missing_script(words, it)) {
@@ -62,7 +62,7 @@ fn missing_script<'w>(words: &'w [String], program: &Program) -> Option<&'w Stri
         && has_script_extension(script)
         && !script.contains([' ', '{', '$', ':', '/'])
         && program.init.is_empty()
-        && !(program.has_image() || crate::copy::provides(program, script));
+        && !(program.has_image() || crate::files::copy::provides(program, script));
     is_missing.then_some(script)
 }
 

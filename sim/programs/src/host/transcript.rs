@@ -1,8 +1,8 @@
 //! Writes each node's log, and a transcript of all bytes that it sends, to the `config.keep`
 //! directory.
 
-use crate::address::{connection_owner, is_probe};
-use crate::host::Run;
+use super::Run;
+use crate::base::address::{connection_owner, is_probe};
 use crate::process::StdoutUse;
 use serde::Serialize;
 use squall::engine::scenario::Roster;

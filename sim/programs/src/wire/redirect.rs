@@ -1,7 +1,7 @@
 //! Resolves the `Location` of an HTTP redirect (RFC 9110, section 15.4).
 
 use crate::config::split_url;
-use crate::http1::Head;
+use crate::wire::http1::Head;
 
 /// The longest chain of redirects that squall follows.
 pub(crate) const MAX_HOPS: u32 = 10;

@@ -2,8 +2,8 @@
 //! 10.1.0.1. When the first node gets new addresses, they are 10.2.0.1, 10.3.0.1 and so on. A node
 //! whose configuration sets `address` always keeps that address.
 
+use crate::base::{InvalidSetting, invalid};
 use crate::config::{Config, initial_nodes_of, kind_of};
-use crate::validate::{InvalidSetting, invalid};
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
 use squall::sorted::{VecMap, VecSet};

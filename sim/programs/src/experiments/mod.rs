@@ -1,0 +1,7 @@
+//! Connects `squall_experiments` to runs of real programs.
+
+pub(crate) mod comparison;
+mod interceptor;
+mod scripted;
+
+pub(crate) use interceptor::Interceptor;
