@@ -22,6 +22,7 @@ mod search;
 mod system;
 #[cfg(test)]
 mod tests;
+pub mod traffic;
 mod trial;
 mod verdict;
 

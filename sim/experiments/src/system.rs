@@ -84,4 +84,8 @@ pub struct Step {
     /// The node that gets the call, or that has the file.
     pub node: String,
     pub text: String,
+    /// The last call that this step completes, if its protocol is decoded.
+    pub call: Option<crate::traffic::Call>,
+    /// The response to `call`, as far as it was sent while the steps were recorded.
+    pub response: Option<crate::traffic::Response>,
 }

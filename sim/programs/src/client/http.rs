@@ -1,7 +1,8 @@
 //! Parses complete HTTP/1 responses. Also has a client that only checks the status of `GET /`.
 
 use super::{Answer, BuiltInClient, Operation, Outcome};
-use crate::wire::http1::{Decoder, Part};
+use crate::wire::ParseError;
+use crate::wire::http1::{Parser, Part};
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 use squall::prelude::{KvAnswer, KvOp};
 use std::io::Read;
@@ -90,13 +91,6 @@ impl Response {
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum ParseError {
-    Incomplete,
-    /// The response is invalid. The text describes the expected input.
-    Malformed(&'static str),
-}
-
 pub(super) fn post(path: &str, body: &str) -> Vec<u8> {
     let length = body.len();
     format!("POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {length}\r\n\r\n{body}").into()
@@ -132,16 +126,16 @@ pub(super) fn parse_response(received: &[u8]) -> Result<Response, ParseError> {
 }
 
 pub(crate) fn parse(received: &[u8], is_closed: bool) -> Result<Response, ParseError> {
-    let (mut decoder, mut rest) = (Decoder::for_responses(), received);
+    let (mut parser, mut rest) = (Parser::for_responses(), received);
     let mut response = Response::default();
     loop {
-        match decoder.next(&mut rest).map_err(ParseError::Malformed)? {
+        match parser.next(&mut rest).map_err(ParseError::Malformed)? {
             Some(Part::Head(head)) => {
                 (response.status, response.is_persistent) = (head.status, head.is_persistent);
                 (response.is_compressed, response.head) = (head.is_compressed, head.bytes);
             }
             Some(Part::Body(bytes)) => response.body.extend_from_slice(bytes),
-            None if !(is_closed && decoder.ends_at_close()) => return Err(ParseError::Incomplete),
+            None if !(is_closed && parser.ends_at_close()) => return Err(ParseError::Incomplete),
             Some(Part::End) | None => {
                 return Ok(Response { length: received.len() - rest.len(), ..response });
             }

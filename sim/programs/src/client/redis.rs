@@ -1,7 +1,8 @@
 //! A Redis client (RESP2).
 
-use super::http::ParseError;
 use super::{Answer, BuiltInClient, Operation, Outcome};
+use crate::wire::ParseError;
+use crate::wire::resp::{encode_command, parse_reply};
 use serde_json::Value;
 use squall::models::{SetAnswer, SetOp};
 use squall::prelude::{KvAnswer, KvOp};
@@ -9,9 +10,6 @@ use squall::prelude::{KvAnswer, KvOp};
 /// Compare-and-set in Lua, which the server runs atomically.
 const CAS_SCRIPT: &str = "if redis.call('get',KEYS[1])==ARGV[1] then \
                           redis.call('set',KEYS[1],ARGV[2]) return 1 else return 0 end";
-
-/// The deepest nesting of arrays in a reply.
-const DEPTH_MAX: u32 = 32;
 
 const EXPECTED: &str = "the reply that Redis gives to this command";
 
@@ -63,7 +61,7 @@ impl BuiltInClient for Redis {
 
     fn decode(&self, received: &[u8], operation: &Operation) -> Option<(usize, Outcome)> {
         let mut rest = received;
-        let outcome = match parse_reply(&mut rest, 0) {
+        let outcome = match parse_reply(&mut rest) {
             Ok(Ok(value)) => interpret(operation, received[0], &value),
             Ok(Err(error)) => classify_error(&error),
             Err(ParseError::Incomplete) => return None,
@@ -89,44 +87,6 @@ fn interpret(operation: &Operation, kind: u8, value: &Value) -> Outcome {
         (Operation::Set(_), b':') => Answer::Set(SetAnswer::Was(value == 1)),
         _ => return Outcome::Malformed(EXPECTED),
     })
-}
-
-pub(crate) fn encode_command(words: &[String]) -> Vec<u8> {
-    let mut text = format!("*{}\r\n", words.len());
-    for word in words {
-        text += &format!("${}\r\n{word}\r\n", word.len());
-    }
-    text.into_bytes()
-}
-
-/// Takes one reply from `input`, and returns it as JSON, or the text of an error reply.
-pub(crate) fn parse_reply(
-    input: &mut &[u8],
-    depth: u32,
-) -> Result<Result<Value, String>, ParseError> {
-    let bytes = *input;
-    let end = bytes.windows(2).position(|pair| pair == b"\r\n").ok_or(ParseError::Incomplete)?;
-    let line = String::from_utf8_lossy(&bytes[..end]);
-    let (kind, rest) = line.split_at_checked(1).unwrap_or_default();
-    *input = &bytes[end + 2..];
-    Ok(Ok(match (kind, rest.parse::<i64>()) {
-        ("-", _) => return Ok(Err(rest.to_string())),
-        ("+", _) => rest.into(),
-        (":", Ok(number)) => number.into(),
-        ("$" | "*", Ok(-1)) => Value::Null,
-        ("$", Ok(length @ 0..)) => {
-            let text = input.split_off(..length as usize + 2).ok_or(ParseError::Incomplete)?;
-            String::from_utf8_lossy(&text[..length as usize]).into()
-        }
-        ("*", Ok(count @ 0..)) if depth < DEPTH_MAX => {
-            let mut items = Vec::new();
-            for _ in 0..count {
-                items.push(parse_reply(input, depth + 1)?.unwrap_or_else(Value::from));
-            }
-            items.into()
-        }
-        _ => return Err(ParseError::Malformed("a reply in RESP2")),
-    }))
 }
 
 /// Classifies an error reply by its code. The generic code `ERR` promises nothing, because a proxy

@@ -1,5 +1,6 @@
 //! Records the downstream calls and file operations of an experiment's requests, and holds one.
 
+use super::recorder::{Flow, Recorder};
 use crate::config::kind_of;
 use crate::server::Message;
 use squall::engine::scenario::Roster;
@@ -10,13 +11,13 @@ use squall_tracer::ipc::{
     Connection, ConnectionAction, ConnectionFault, Input, JobId, Packet, SegmentKind, SyscallClass,
     SyscallFault,
 };
-use std::net::SocketAddrV4;
 
-/// The source and the destination of a connection's calls.
-type Flow = (SocketAddrV4, SocketAddrV4);
-
-fn flow_of(packet: &Packet) -> Flow {
-    (packet.source(), packet.destination())
+/// The latest call on a connection.
+#[derive(Clone, Copy)]
+struct LatestCall {
+    client: Option<u32>,
+    /// The sequence number at which the call began, or `None` before the connection's first call.
+    sequence: Option<u64>,
 }
 
 #[derive(Default)]
@@ -31,8 +32,9 @@ pub(crate) struct Interceptor {
     pub(crate) pending: Vec<u32>,
     /// The client whose request has caused the current step of a node.
     cause: Option<u32>,
-    /// For each flow, the client of its latest call, and the offset at which that call began.
-    flows: VecMap<Flow, (Option<u32>, Option<u64>)>,
+    flows: VecMap<Flow, LatestCall>,
+    /// Present in an experiment. Other runs save the cost of decoding whole calls.
+    recorder: Option<Recorder>,
     calls: u32,
     watched_flow: Option<Flow>,
     held: Vec<(NodeId, Message)>,
@@ -43,8 +45,21 @@ pub(crate) struct Interceptor {
 }
 
 impl Interceptor {
+    /// Gives steps their calls and responses. Call this before the nodes boot.
+    pub(crate) fn record_calls(&mut self) {
+        self.recorder = Some(Recorder::default());
+    }
+
+    /// Decodes the packets that a node sends before time 0, since their connections may stay open.
+    pub(crate) fn on_prelude_packets(&mut self, node: NodeId, packets: &[Packet]) {
+        if let Some(recorder) = &mut self.recorder {
+            recorder.observe(packets, None, &mut self.steps);
+            self.streams.entry(node).or_default().label(packets);
+        }
+    }
+
     fn is_holding(&self) -> bool {
-        self.reached.is_some() && self.watch.as_ref().is_some_and(|it| it.holds)
+        self.reached.is_some() && self.watch.as_ref().is_some_and(|watch| watch.holds)
     }
 
     /// Returns the client to which a step belongs. A request that is held causes none.
@@ -59,7 +74,7 @@ impl Interceptor {
     /// Records a step that is no point.
     pub(crate) fn note(&mut self, client: Option<u32>, node: String, text: String) {
         if self.watch.is_some() {
-            self.steps.push(Step { client, point: None, node, text });
+            self.steps.push(Step { client, node, text, ..Step::default() });
         }
     }
 
@@ -80,8 +95,9 @@ impl Interceptor {
     ) -> Vec<(NodeId, Message)> {
         if let Some(watch) = &self.watch {
             if let Some(Input::Packet(packet)) = inputs.first() {
-                let (from, to) = flow_of(packet);
-                self.cause = [(from, to), (to, from)].iter().find_map(|it| self.flows.get(it)?.0);
+                let flow = Flow::of(packet);
+                self.cause =
+                    [flow, flow.reversed()].iter().find_map(|flow| self.flows.get(flow)?.client);
             }
             let skip = match &watch.point {
                 Some(Point::File { node, index }) if node == name => Some(*index),
@@ -117,8 +133,8 @@ impl Interceptor {
     /// Returns true if the point is the watched one.
     fn add_point(&mut self, at: NodeId, point: Point, node: String, text: String) -> bool {
         let (client, point) = (self.owner(), Some(point));
-        let is_watched = self.watch.as_ref().is_some_and(|it| it.point == point);
-        self.steps.push(Step { client, point, node, text });
+        let is_watched = self.watch.as_ref().is_some_and(|watch| watch.point == point);
+        self.steps.push(Step { client, point, node, text, ..Step::default() });
         if is_watched {
             self.reached = Some(at);
             if self.is_holding() {
@@ -131,13 +147,13 @@ impl Interceptor {
     /// Splits messages that carry packets of several connections, so that each can be held alone.
     pub(crate) fn separate_flows(&self, messages: &mut Vec<Vec<Packet>>) {
         if self.watch.is_some() {
-            let parts = messages.iter().flat_map(|it| it.chunk_by(|a, b| flow_of(a) == flow_of(b)));
+            let is_same_flow = |left: &Packet, right: &Packet| Flow::of(left) == Flow::of(right);
+            let parts = messages.iter().flat_map(|packets| packets.chunk_by(is_same_flow));
             *messages = parts.map(<[Packet]>::to_vec).collect();
         }
     }
 
-    /// Returns a node's message, unless it is held. New data is a call if the node has opened the
-    /// connection, or sends it to one of its replicas. Other data is a response.
+    /// Returns a node's message, unless it is held.
     pub(crate) fn filter(
         &mut self,
         (from, to): (NodeId, NodeId),
@@ -145,31 +161,55 @@ impl Interceptor {
         connections: &[Connection],
         roster: &Roster,
     ) -> Option<Message> {
-        let (Some(_), Some(first)) = (&self.watch, message.packets().first()) else {
-            return Some(message);
-        };
-        let flow = flow_of(first);
-        if matches!(first, Packet::Tcp(segment) if segment.kind() == SegmentKind::Syn) {
-            self.flows.insert(flow, (self.owner(), None));
+        let point = self.add_call((from, to), &message, connections, roster);
+        if let Some(recorder) = &mut self.recorder {
+            recorder.observe(message.packets(), point.as_ref(), &mut self.steps);
         }
-        if let Some((Packet::Tcp(segment), text)) = message.first_payload()
-            && self.flows.get(&flow).is_none_or(|it| it.1 < Some(segment.sequence()))
-            && !self.pending.is_empty()
-            && (self.flows.contains_key(&flow)
-                || connections.iter().any(|it| it.outgoing && it.peer == flow.1)
-                || kind_of(from, roster) == kind_of(to, roster))
+        if self.is_holding()
+            && let Some(first) = message.packets().first()
+            && self.watched_flow == Some(Flow::of(first))
         {
-            self.flows.insert(flow, (self.owner(), Some(segment.sequence())));
-            self.calls += 1;
-            if self.add_point(from, Point::Call(self.calls - 1), roster.name(to), text) {
-                self.watched_flow = Some(flow);
-            }
-        }
-        if self.is_holding() && self.watched_flow == Some(flow) {
             self.held.push((to, message));
             return None;
         }
         Some(message)
+    }
+
+    /// Adds a step if the message is a call, and returns its point. New data is a call if the node
+    /// has opened the connection, or sends it to one of its replicas. Other data is a response.
+    fn add_call(
+        &mut self,
+        (from, to): (NodeId, NodeId),
+        message: &Message,
+        connections: &[Connection],
+        roster: &Roster,
+    ) -> Option<Point> {
+        self.watch.as_ref()?;
+        let first = message.packets().first()?;
+        let flow = Flow::of(first);
+        let client = self.owner();
+        if matches!(first, Packet::Tcp(segment) if segment.kind() == SegmentKind::Syn) {
+            self.flows.insert(flow, LatestCall { client, sequence: None });
+        }
+        let Some((Packet::Tcp(segment), text)) = message.first_payload() else { return None };
+        let sequence = Some(segment.sequence());
+        let is_call = match self.flows.get(&flow) {
+            Some(latest) => latest.sequence < sequence,
+            None => {
+                connections.iter().any(|open| open.outgoing && open.peer == flow.destination)
+                    || kind_of(from, roster) == kind_of(to, roster)
+            }
+        };
+        if !is_call || self.pending.is_empty() {
+            return None;
+        }
+        self.flows.insert(flow, LatestCall { client, sequence });
+        let point = Point::Call(self.calls);
+        self.calls += 1;
+        if self.add_point(from, point.clone(), roster.name(to), text) {
+            self.watched_flow = Some(flow);
+        }
+        Some(point)
     }
 
     /// Ends any hold or stall. Returns the nodes that must run for that.
@@ -189,12 +229,136 @@ impl Interceptor {
 
     /// Resets the connections to the server of the watched call. Returns the node that must run.
     pub(crate) fn cut(&mut self) -> Option<NodeId> {
-        let (node, (_, server)) = self.reached.zip(self.watched_flow)?;
+        let (node, Flow { destination: server, .. }) = self.reached.zip(self.watched_flow)?;
         let mut fault = ConnectionFault::default();
         (fault.action, fault.peers) = (ConnectionAction::Reset, vec![*server.ip()]);
         (fault.id, fault.count) = (u32::MAX, u32::MAX);
         self.inputs.entry(node).or_default().push(Input::BreakConnections(fault));
         self.note(Some(0), String::new(), "(the connection is reset)".to_string());
         Some(node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::testing::postgres_message;
+    use crate::wire::{Payload, Side, Status};
+    use serde_json::json;
+
+    /// An interceptor, and one connection from the node `app` to the node `db`.
+    struct Link {
+        interceptor: Interceptor,
+        roster: Roster,
+        /// How many bytes each [`Side`] has sent.
+        sent: [usize; 2],
+    }
+
+    impl Link {
+        /// Opens the connection and exchanges `handshake` before time 0, then begins a request.
+        fn open(handshake: &[(Side, &[u8])]) -> Link {
+            let cluster =
+                serde_json::from_value(json!({ "nodes": { "app": 1, "db": 1 } })).unwrap();
+            let roster = Roster::new(&cluster, &[]);
+            let mut link = Link { interceptor: Interceptor::default(), roster, sent: [0; 2] };
+            link.interceptor.record_calls();
+            let syn = link.segment(Side::Client, "Syn", b"");
+            link.interceptor.on_prelude_packets(NodeId::node(0), &[syn]);
+            for &(side, bytes) in handshake {
+                let packet = link.segment(side, "Data", bytes);
+                link.interceptor.on_prelude_packets(NodeId::node(side as u32), &[packet]);
+            }
+            link.interceptor.watch = Some(Watch::default());
+            link.interceptor.on_request(0, "app1");
+            link
+        }
+
+        fn segment(&mut self, side: Side, kind: &str, payload: &[u8]) -> Packet {
+            let (addresses, index) = (["10.0.0.1:40000", "10.0.0.2:5432"], side as usize);
+            let segment = json!({
+                "source": addresses[index], "destination": addresses[1 - index], "kind": kind,
+                "sequence": self.sent[index], "payload": payload, "ack": 0, "ack_delay": 0,
+                "connection": { "client": 1, "server": 1 }, "window_end": 0,
+                "probe": false, "nagle": false,
+            });
+            self.sent[index] += payload.len();
+            Packet::Tcp(serde_json::from_value(segment).unwrap())
+        }
+
+        /// Sends `bytes` as one message, and then retransmits them.
+        fn send(&mut self, side: Side, bytes: &[u8]) {
+            let packets: Vec<Packet> =
+                bytes.chunks(1460).map(|payload| self.segment(side, "Data", payload)).collect();
+            let (from, to) = (NodeId::node(side as u32), NodeId::node(1 - side as u32));
+            let connection =
+                json!({ "peer": "10.0.0.2:5432", "outgoing": true, "is_unread": false });
+            let connections = [serde_json::from_value(connection).unwrap()];
+            for _ in 0..2 {
+                let labels = self.interceptor.streams.entry(from).or_default().label(&packets);
+                let message = Message::from_packets(packets.clone(), labels);
+                assert!(
+                    self.interceptor
+                        .filter((from, to), message, &connections, &self.roster)
+                        .is_some()
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn statement_prepared_before_time_0_reaches_its_step_whole() {
+        let statement = format!("UPDATE stock\nSET note = '{}' WHERE id = $1", "x".repeat(40_000));
+        let ready = postgres_message(b'Z', b"I");
+        let parse = postgres_message(b'P', format!("s\0{statement}\0\0\0").as_bytes());
+        let sync = postgres_message(b'S', b"");
+        let mut link = Link::open(&[
+            (Side::Client, b"\0\0\0\x09\0\x03\0\0\0"),
+            (Side::Server, &[postgres_message(b'R', b"\0\0\0\0"), ready.clone()].concat()),
+            (Side::Client, &[parse, sync.clone()].concat()),
+            (Side::Server, &ready),
+        ]);
+        let bind = postgres_message(b'B', b"\0s\0\0\0\0\x01\0\0\0\x017\0\0");
+        link.send(Side::Client, &[bind, sync].concat());
+        link.send(Side::Server, &[postgres_message(b'C', b"UPDATE 1\0"), ready].concat());
+        link.send(Side::Client, &postgres_message(b'Q', format!("{statement}\0").as_bytes()));
+
+        let [_arrival, bound, simple] = &link.interceptor.steps[..] else {
+            panic!("expected 3 steps")
+        };
+        assert_eq!(bound.text, format!("UPDATE stock SET note = '{}… [7]", "x".repeat(135)));
+        let (call, response) = (bound.call.as_ref().unwrap(), bound.response.as_ref().unwrap());
+        assert_eq!((&*call.verb, &call.statement), ("UPDATE", &statement));
+        assert_eq!(call.arguments, [Some(Payload::new(b"7"))]);
+        assert_eq!((&*response.code, response.is_complete), ("UPDATE 1", true));
+        assert_eq!(simple.call.as_ref().unwrap().statement, statement);
+        assert_eq!(simple.response, None);
+    }
+
+    #[test]
+    fn pipelined_step_has_all_calls_and_the_last_response() {
+        let mut link = Link::open(&[]);
+        link.send(Side::Client, b"*1\r\n$5\r\nMULTI\r\n*1\r\n$4\r\nPING\r\n*1\r\n$4\r\nEXEC\r\n");
+        link.send(Side::Server, b"+OK\r\n-ERR no\r\n*-1\r\n");
+        let step = &link.interceptor.steps[1];
+        let (call, response) = (step.call.as_ref().unwrap(), step.response.as_ref().unwrap());
+        let preceding: Vec<&str> = call.preceding.iter().map(|call| &*call.verb).collect();
+        assert_eq!((&*call.verb, preceding), ("EXEC", vec!["MULTI", "PING"]));
+        assert_eq!(
+            (&response.status, &response.body),
+            (&Status::Succeeded, &Payload::new(b"*-1\r\n"))
+        );
+    }
+
+    #[test]
+    fn body_in_a_later_step_joins_its_call_up_to_the_limit() {
+        let mut link = Link::open(&[]);
+        link.send(Side::Client, b"POST /a HTTP/1.1\r\nContent-Length: 20000\r\n\r\n");
+        link.send(Side::Client, &[b'x'; 20_000]);
+        let [_arrival, head, body] = &link.interceptor.steps[..] else {
+            panic!("expected 3 steps")
+        };
+        let expected = Payload { bytes: vec![b'x'; Payload::MAX_BYTES], is_truncated: true };
+        assert_eq!(head.call.as_ref().unwrap().body, expected);
+        assert_eq!(body.call, None);
     }
 }

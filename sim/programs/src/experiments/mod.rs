@@ -2,6 +2,7 @@
 
 pub(crate) mod comparison;
 mod interceptor;
+mod recorder;
 mod scripted;
 
 pub(crate) use interceptor::Interceptor;

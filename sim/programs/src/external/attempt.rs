@@ -5,8 +5,7 @@ use crate::base::address::{PROBE_ADDRESS, probe_id};
 use crate::config::{Config, LOCAL_HOSTS, kind_of};
 use crate::host::Run;
 use crate::requests::{Connection, FailureKind, Side, Status};
-use crate::wire::http1::{Decoder, Head, Part};
-use crate::wire::redirect::{MAX_HOPS, Redirect};
+use crate::wire::http1::{Head, MAX_HOPS, Parser, Part, Redirect};
 use squall::prelude::*;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response, TapEnd};
 
@@ -31,7 +30,7 @@ pub(super) struct Attempt {
     pub(super) connection: Connection,
     prefix: Vec<u8>,
     /// Reads `head`, until it is complete or the response turns out not to be HTTP/1.
-    decoder: Option<Decoder>,
+    parser: Option<Parser>,
     head: Option<Head>,
 }
 
@@ -65,8 +64,8 @@ impl Attempt {
             inputs.push(Input::Client(id, ClientAction::Send(bytes)));
         }
         // Without a head, a plan of an earlier release sees neither redirects nor streams.
-        let decoder = run.rules.compares_recovery.then(Decoder::for_responses);
-        Attempt { id, hop, redirects: 0, sent, connection, prefix: Vec::new(), decoder, head: None }
+        let parser = run.rules.compares_recovery.then(Parser::for_responses);
+        Attempt { id, hop, redirects: 0, sent, connection, prefix: Vec::new(), parser, head: None }
     }
 
     /// Returns the result if the request has ended, and then closes its connection. The route's
@@ -127,9 +126,9 @@ impl Attempt {
                     cx.run.check_response_size(self.hop.node, bytes.len());
                     self.prefix.extend(bytes.iter().take(PREFIX_SIZE - self.prefix.len()));
                     self.connection.feed(Side::Server, bytes, Time::ZERO);
-                    if let Some(mut decoder) = self.decoder.take() {
-                        match decoder.next(&mut &bytes[..]) {
-                            Ok(None) => self.decoder = Some(decoder),
+                    if let Some(mut parser) = self.parser.take() {
+                        match parser.next(&mut &bytes[..]) {
+                            Ok(None) => self.parser = Some(parser),
                             Ok(Some(Part::Head(head))) => self.head = Some(head),
                             _ => {}
                         }

@@ -2,7 +2,8 @@
 
 use crate::base::{InvalidSetting, invalid};
 use crate::config::{Config, LOCAL_HOSTS, Program, TypedRequest, select_nodes, split_url};
-use crate::wire::redirect::Redirect;
+use crate::wire::http1::Redirect;
+use crate::wire::http2::frame::{self, DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, SETTINGS};
 use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::scenario::{Roster, Scenario};
 use squall::prelude::NodeId;
@@ -99,13 +100,10 @@ fn encode_health_check(host: &str) -> Vec<u8> {
         headers.extend([0, name.len() as u8].into_iter().chain(name.bytes()));
         headers.extend([value.len() as u8].into_iter().chain(value.bytes()));
     }
-    let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
-    for (kind, flags, stream, payload) in
-        [(4, 0, 0, &[][..]), (1, 4, 1, &headers), (0, 1, 1, &[0; 5])]
-    {
-        bytes.extend([0, 0, payload.len() as u8, kind, flags, 0, 0, 0, stream]);
-        bytes.extend(payload);
-    }
+    let mut bytes = PREFACE.to_vec();
+    frame::write(&mut bytes, SETTINGS, 0, 0, &[]);
+    frame::write(&mut bytes, HEADERS, END_HEADERS, 1, &headers);
+    frame::write(&mut bytes, DATA, END_STREAM, 1, &[0; 5]);
     bytes
 }
 

@@ -131,9 +131,7 @@ impl Prelude<'_> {
             None => self.wakes.remove(&node),
         };
         for packets in response.packets.drain(..) {
-            if run.is_experiment() {
-                run.interceptor.borrow_mut().streams.entry(node).or_default().label(&packets);
-            }
+            run.interceptor.borrow_mut().on_prelude_packets(node, &packets);
             if let Some(to) = run.destination(&packets) {
                 let arrivals = self.pending.entry((self.elapsed + PACKET_LATENCY, to)).or_default();
                 arrivals.extend(packets.into_iter().map(Input::Packet));

@@ -1,8 +1,8 @@
 //! Decodes chunked and compressed HTTP/1 bodies that span several of a node's TCP segments.
 
-use super::Preview;
-use super::http1::{self, Body};
 use super::streams::MAX_STREAMS;
+use crate::wire::http1::{self, Body};
+use crate::wire::payload::Preview;
 use squall::sorted::VecMap;
 use std::collections::VecDeque;
 use std::net::SocketAddrV4;

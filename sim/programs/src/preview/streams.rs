@@ -3,9 +3,9 @@
 //! These protocols are stateful, so each byte is decoded once, in order, when it is first sent.
 //! Streams are decoded even when tracing is off, so that tracing does not change a message's text.
 
-use super::Preview;
 use super::bodies::Bodies;
-use super::frames::{Frame, Frames};
+use crate::wire::payload::{Preview, describe_readable};
+use crate::wire::{self, Decoder, Description, Detail, Event, Output, Side};
 use squall::RETRANSMITS;
 use squall::engine::class::EventClass;
 use squall::engine::is_for_people;
@@ -32,7 +32,7 @@ const MAX_LABEL_CHARS: usize = 240;
 struct Label {
     text: Rc<str>,
     class: EventClass,
-    /// Whether the protocol is HTTP/2 or PostgreSQL.
+    /// Whether the text comes from the decoder of the stream, as for HTTP/2 and PostgreSQL.
     is_framed: bool,
 }
 
@@ -55,14 +55,14 @@ impl Labels {
     /// Like [`Labels::describe`] in output for people, whether or not the run is being recorded.
     pub(crate) fn describe_decoded(&self, index: usize, packet: &Packet) -> String {
         let label = self.0.iter().find(|(labelled, _)| *labelled == index);
-        label.map_or_else(|| super::describe(packet.payload()), |it| it.1.text.to_string())
+        label.map_or_else(|| super::describe(packet.payload()), |(_, label)| label.text.to_string())
     }
 
     /// Classifies the payload of the message's packet at `index`.
     pub(crate) fn class(&self, index: usize, packet: &Packet) -> EventClass {
         match self.0.iter().find(|(labelled, _)| *labelled == index) {
             Some((_, label)) => label.class,
-            None => EventClass::of_payload(super::decode(packet.payload()).is_some(), false),
+            None => EventClass::of_payload(describe_readable(packet.payload()).is_some(), false),
         }
     }
 }
@@ -148,18 +148,20 @@ impl Streams {
             self.streams.insert(ends, stream);
         }
         let stream = self.streams.get_mut(&ends)?;
-        if sequence == stream.next && stream.frames.is_undecodable(payload) {
-            self.streams.remove(&ends);
-            return None;
-        }
         self.segments += 1;
         stream.last_used = self.segments;
-        stream.label(sequence, payload)
+        let label = stream.label(sequence, payload);
+        if stream.is_undecodable {
+            self.streams.remove(&ends);
+        }
+        label
     }
 }
 
 struct Stream {
-    frames: Frames,
+    decoder: Box<dyn Decoder>,
+    side: Side,
+    is_undecodable: bool,
     /// The sequence number of the first byte that has not been sent.
     next: u64,
     recent: VecDeque<(Range<u64>, Preview)>,
@@ -168,8 +170,11 @@ struct Stream {
 
 impl Stream {
     fn detect(first: &[u8]) -> Option<Stream> {
+        let (decoder, side) = wire::detect_for_labels(first)?;
         Some(Stream {
-            frames: Frames::detect(first)?,
+            decoder,
+            side,
+            is_undecodable: false,
             next: 0,
             recent: VecDeque::new(),
             last_used: 0,
@@ -180,7 +185,7 @@ impl Stream {
         let repeated = usize::try_from(self.next.checked_sub(sequence)?).ok()?;
         let end = sequence + payload.len() as u64;
         if repeated < payload.len() {
-            let label = self.decode(&payload[repeated..]);
+            let label = self.decode(&payload[repeated..])?;
             if self.recent.len() == MAX_RECENT_LABELS {
                 self.recent.pop_front();
             }
@@ -204,36 +209,45 @@ impl Stream {
 
     /// Appends `bytes` to the stream, and describes the frames that are now complete.
     /// The first frame that is described decides whether the result is readable.
-    fn decode(&mut self, bytes: &[u8]) -> Preview {
+    fn decode(&mut self, bytes: &[u8]) -> Option<Preview> {
+        let mut out = Output::new(Detail::Descriptions);
+        if self.decoder.feed(self.side, bytes, &mut out).is_err() {
+            self.is_undecodable = true;
+            return None;
+        }
         let (mut content, mut control) = (Vec::new(), Vec::new());
         let (mut is_text, mut is_status) = (None, None);
-        self.frames.split(bytes, &mut |decoder, frame| {
-            let frame = decoder.decode(frame, &mut Vec::new());
-            let is_readable = matches!(frame, Frame::Content(_) | Frame::Status(_));
+        for event in out.events {
+            let Event::Description(frame) = event else { continue };
+            let is_readable = matches!(frame, Description::Content(_) | Description::Status(_));
             match frame {
-                Frame::Content(text) | Frame::Binary(text) if content.len() < MAX_FRAMES => {
+                Description::Content(text) | Description::Binary(text)
+                    if content.len() < MAX_FRAMES =>
+                {
                     is_text.get_or_insert(is_readable);
                     content.push(text);
                 }
-                Frame::Control(name) | Frame::Status(name) if !control.contains(&name) => {
+                Description::Control(name) | Description::Status(name)
+                    if !control.contains(&name) =>
+                {
                     is_status.get_or_insert(is_readable);
                     control.push(name);
                 }
                 _ => {}
             }
-        });
+        }
         let text = if content.is_empty() { control.join(", ") } else { content.join(", ") };
         if text.is_empty() {
-            return Preview::of_fragment(bytes);
+            return Some(Preview::of_fragment(bytes));
         }
         let text = super::truncate(&text.replace(char::is_control, " "), MAX_LABEL_CHARS).into();
-        Preview { text, is_readable: is_text.or(is_status) == Some(true) }
+        Some(Preview { text, is_readable: is_text.or(is_status) == Some(true) })
     }
 }
 
 /// Returns the labels of consecutive segments of one stream.
 #[cfg(test)]
-pub(super) fn label_segments(segments: &[&[u8]]) -> Vec<String> {
+pub(crate) fn label_segments(segments: &[&[u8]]) -> Vec<String> {
     let mut stream = Stream::detect(segments[0]).expect("a known protocol");
     let label = |payload: &&[u8]| stream.label(stream.next, payload).unwrap().text.to_string();
     segments.iter().map(label).collect()

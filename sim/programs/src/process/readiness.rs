@@ -8,7 +8,7 @@ use crate::base::address::{PROBE_ADDRESS, probe_id};
 use crate::config::{Program, Ready};
 use crate::host::Run;
 use crate::preview;
-use crate::wire::http1::{Decoder, Part};
+use crate::wire::http1::{Parser, Part};
 use squall::prelude::{NodeId, Span};
 use squall::sorted::VecSet;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response};
@@ -211,7 +211,7 @@ impl Readiness {
 /// Returns the result of an HTTP probe, or `None` while it is still pending. A status from 200 to
 /// 399 is a success.
 fn http_probe_result(mut received: &[u8], is_over: bool) -> Option<Result<(), String>> {
-    match Decoder::for_responses().next(&mut received) {
+    match Parser::for_responses().next(&mut received) {
         Ok(Some(Part::Head(head))) if (200..400).contains(&head.status) => Some(Ok(())),
         _ if !is_over => None,
         Ok(Some(Part::Head(head))) => Some(Err(format!("got status {}", head.status))),

@@ -1,8 +1,7 @@
 //! Matches the responses on one TCP connection with its requests.
 
-use super::protocol::{Protocol, Side};
 use super::transcript::{self, Transcript};
-use super::{Event, Status};
+use crate::wire::{ConnectionDecoder, Description, Detail, Event, Output, Side, Status};
 use squall::prelude::Time;
 use squall_tracer::ipc::TapEnd;
 use std::collections::VecDeque;
@@ -122,7 +121,7 @@ pub(crate) struct Connection {
     pub(super) opened: Time,
     pub(crate) is_established: bool,
     has_requests: bool,
-    protocol: Protocol,
+    decoder: ConnectionDecoder,
     /// For each [`Side`], the preview to attach to its next decoded event.
     texts: [String; 2],
     /// The exchanges whose responses have not ended, oldest first.
@@ -140,20 +139,21 @@ impl Connection {
         if bytes.is_empty() {
             return;
         }
-        let mut events = Vec::new();
-        let is_decoded = self.protocol.feed(side, bytes, &mut events).is_some();
         let is_transcribed = transcript::is_transcribed();
-        for event in events {
+        let mut out =
+            Output::new(if is_transcribed { Detail::Descriptions } else { Detail::Routes });
+        let is_decoded = self.decoder.feed(side, bytes, &mut out).is_ok();
+        for event in out.events {
             if is_transcribed {
                 self.transcribe(side, &event);
             }
             self.apply(event, now);
         }
-        if is_decoded || matches!(self.protocol, Protocol::Upgraded) {
+        if is_decoded || matches!(self.decoder, ConnectionDecoder::Upgraded) {
             return;
         }
-        if !matches!(self.protocol, Protocol::Undecoded) {
-            self.protocol = Protocol::Undecoded;
+        if !matches!(self.decoder, ConnectionDecoder::Undecoded) {
+            self.decoder = ConnectionDecoder::Undecoded;
             for mut exchange in self.pending.drain(..) {
                 if side == Side::Server {
                     exchange.status = Status::Failed("malformed response".to_string());
@@ -172,12 +172,15 @@ impl Connection {
     fn transcribe(&mut self, side: Side, event: &Event) {
         let (text, mut pending) = (&mut self.texts[side as usize], self.pending.iter_mut());
         let exchange = match event {
-            Event::Text(more) => return transcript::append(text, more),
-            Event::Begin { .. } | Event::Upgrade => return,
+            Event::Description(Description::Content(more) | Description::Binary(more)) => {
+                return transcript::append(text, more);
+            }
+            Event::Description(_) | Event::Code(..) | Event::Body(..) => return,
+            Event::Call { .. } | Event::Upgrade => return,
             Event::Cancel(_) => None,
-            Event::Upload(stream) => pending.rfind(|it| it.stream == *stream),
+            Event::Upload(stream) => pending.rfind(|exchange| exchange.stream == *stream),
             Event::Status(stream, _) | Event::Data(stream) | Event::End(stream) => {
-                pending.find(|it| it.stream == *stream)
+                pending.find(|exchange| exchange.stream == *stream)
             }
         };
         if let Some(exchange) = exchange {
@@ -196,14 +199,17 @@ impl Connection {
     }
 
     fn apply(&mut self, event: Event, now: Time) {
-        let index_of = |stream| self.pending.iter().position(|it| it.stream == stream);
+        let index_of = |stream| self.pending.iter().position(|exchange| exchange.stream == stream);
         match event {
-            _ if matches!(self.protocol, Protocol::Upgraded) => {}
-            Event::Begin { stream, line, get } => {
-                self.begin(Exchange { stream, get, ..Exchange::new(Route::Named(line), now) });
+            _ if matches!(self.decoder, ConnectionDecoder::Upgraded) => {}
+            Event::Call { stream, call, get } => {
+                let route = Route::Named(call.route());
+                self.begin(Exchange { stream, get, ..Exchange::new(route, now) });
             }
             Event::Upload(stream) => {
-                if let Some(exchange) = self.pending.iter_mut().rfind(|it| it.stream == stream) {
+                if let Some(exchange) =
+                    self.pending.iter_mut().rfind(|exchange| exchange.stream == stream)
+                {
                     (exchange.sent, exchange.get) = (now, None);
                 }
             }
@@ -221,9 +227,9 @@ impl Connection {
                 }
                 self.ended.extend(self.pending.remove(index));
             }
-            Event::Text(_) => {}
+            Event::Description(_) | Event::Code(..) | Event::Body(..) => {}
             Event::Upgrade => {
-                self.protocol = Protocol::Upgraded;
+                self.decoder = ConnectionDecoder::Upgraded;
                 self.ended.extend(self.pending.drain(..));
             }
         }
@@ -232,15 +238,15 @@ impl Connection {
     /// Aborts the pending exchanges. Undecoded ones stay pending, since they may need no response.
     pub(crate) fn close(&mut self, end: TapEnd, now: Time) {
         if !self.has_requests {
-            if self.is_established && !self.protocol.awaits_handshake() {
+            if self.is_established && !self.decoder.awaits_handshake() {
                 return;
             }
             self.begin(Exchange::new(Route::Connect, self.opened));
         }
-        if end == TapEnd::ServerClosed && self.protocol.ends_at_close() {
+        if end == TapEnd::ServerClosed && self.decoder.ends_at_close() {
             self.apply(Event::End(0), now);
         }
-        if !matches!(self.protocol, Protocol::Undecoded) {
+        if !matches!(self.decoder, ConnectionDecoder::Undecoded) {
             self.pending.iter_mut().for_each(|exchange| exchange.abort(end, now));
             self.ended.extend(self.pending.drain(..));
         }

@@ -1,19 +1,16 @@
 //! Tracks the requests of programs, drivers and clients, from the sender's point of view.
 //!
-//! The tracer reports the bytes of each outgoing connection. [`protocol`] decodes them,
+//! The tracer reports the bytes of each outgoing connection. [`crate::wire`] decodes them,
 //! [`connection`] matches responses with requests, and [`table`] keeps the results by route.
 
 mod connection;
-mod protocol;
-mod resp;
 mod table;
 mod transcript;
 mod tries;
 
+pub(crate) use crate::wire::{Side, Status};
 pub(crate) use connection::{Connection, FailureKind, Route};
-pub(crate) use protocol::Side;
 pub(crate) use table::{Peers, Sample, Source, Table, count_samples};
-pub(crate) use transcript::is_transcribed;
 pub(crate) use tries::{Comparison, Round, TRIES, Try};
 
 use crate::base::address::PROBE_ADDRESS;
@@ -22,56 +19,6 @@ use squall::prelude::{NodeId, Time};
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{JobId, TapEnd, TapEvent};
 use std::net::{Ipv4Addr, SocketAddrV4};
-
-/// The result of a request. The error variants hold a description of the error.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Status {
-    Succeeded,
-    /// The response reports a client error, such as 404.
-    Rejected(String),
-    /// The response reports a server error, or is missing or incomplete.
-    Failed(String),
-}
-
-impl Status {
-    pub(crate) fn of_http(code: u16, text: &str) -> Status {
-        match code {
-            ..400 => Status::Succeeded,
-            400..500 => Status::Rejected(crate::preview::shorten(text.trim_end())),
-            _ => Status::Failed(crate::preview::shorten(text.trim_end())),
-        }
-    }
-}
-
-/// An event in the life of a request. The `u32` is its HTTP/2 stream, or 0 in a protocol whose
-/// responses arrive in order.
-#[derive(Debug)]
-pub(crate) enum Event {
-    /// A request begins. For an HTTP/1 `GET`, `get` holds the request's bytes.
-    Begin {
-        stream: u32,
-        line: String,
-        get: Option<Vec<u8>>,
-    },
-    /// The client has sent a part of the request's body.
-    Upload(u32),
-    Status(u32, Status),
-    /// A part of the response's body has arrived.
-    Data(u32),
-    End(u32),
-    /// The client no longer waits for the response.
-    Cancel(u32),
-    /// The connection has changed to a protocol without requests.
-    Upgrade,
-    /// A preview of the bytes from which the next event was decoded.
-    Text(String),
-}
-
-impl Event {
-    pub(crate) fn begin(stream: u32, line: String) -> Event {
-        Event::Begin { stream, line, get: None }
-    }
-}
 
 /// An attempt by `client` to connect to a former address of the node `owner`.
 #[derive(Clone, Copy)]

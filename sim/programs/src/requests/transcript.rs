@@ -1,7 +1,7 @@
 //! Records short previews of each request and its response, for the run's logs.
 
 use super::connection::{Exchange, Route};
-use super::{Event, Peers, Side, Source, Status};
+use super::{Peers, Side, Source, Status};
 use crate::preview;
 use squall::RequestRecord;
 use squall::engine::ids::EventId;
@@ -22,13 +22,8 @@ pub(super) struct Transcript {
 }
 
 /// Returns true if logging of requests is enabled.
-pub(crate) fn is_transcribed() -> bool {
+pub(super) fn is_transcribed() -> bool {
     logs::enabled(Level::Info, RequestRecord::TARGET)
-}
-
-/// Adds an [`Event::Text`] if logging of requests is enabled.
-pub(super) fn push_text(events: &mut Vec<Event>, text: impl FnOnce() -> String) {
-    events.extend(is_transcribed().then(|| Event::Text(text())));
 }
 
 pub(super) fn append(preview: &mut String, text: &str) {

@@ -3,11 +3,11 @@
 use super::responses::respond;
 use super::{Operation, Program, Service, Shared};
 use crate::base::address::{address_of, connection_id, connection_owner};
-use crate::client::http::ParseError;
 use crate::client::{BuiltInClient, Outcome};
 use crate::config::{LOCAL_HOSTS, kind_of};
 use crate::preview;
 use crate::process::Process;
+use crate::wire::ParseError;
 use crate::workloads::declared::Hop;
 use crate::workloads::{DeclaredWorkload, WorkloadModel};
 use squall::prelude::{Context, NodeId, Process as ClientProcess, Request};

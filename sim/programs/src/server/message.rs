@@ -55,7 +55,7 @@ impl Debug for Bytes {
 }
 
 impl Message {
-    pub(super) fn from_packets(packets: Vec<Packet>, labels: Labels) -> Message {
+    pub(crate) fn from_packets(packets: Vec<Packet>, labels: Labels) -> Message {
         match packets.first() {
             Some(Packet::Tcp(_)) => Message::Said(Said(Content::Segments(packets.into(), labels))),
             _ => Message::Packet(Bytes(packets.into())),

@@ -4,11 +4,12 @@
 use super::{Purpose, StartedRun, start_run};
 use crate::base::address::{PROBE_ADDRESS, probe_id};
 use crate::client::grpc;
-use crate::client::http::{self, ParseError, Response};
+use crate::client::http::{self, Response};
 use crate::config::{Argument, Client, Config, Declaration, LOCAL_HOSTS, kind_of, select_nodes};
 use crate::host::{Epilogue, ProgramHost, ProgramProtocol};
 use crate::preview;
 use crate::server::Programs;
+use crate::wire::ParseError;
 use crate::workloads::declared::{Args, Codec, Hop, Invocation, SessionState, example_value};
 use serde_json::{Value, json};
 use squall::engine::plan::Plan;

@@ -442,6 +442,9 @@ fn start_run<P: ProgramProtocol>(
     debug_assert!(purpose != Purpose::Dump || cores.is_some(), "a dump needs a directory");
     let mut run = Run::start(&plan, &programs, tracing, cores, P::STDOUT, &options.handles)?;
     run.task = comparison::create_task(&plan, &programs, experiment, replica_fields);
+    if run.is_experiment() {
+        run.interceptor.get_mut().record_calls();
+    }
     let run = Rc::new(run);
     run.interleaving().script = delay_script;
     test_templates::validate(&test_commands, &run.roster).map_err(PlanError)?;

@@ -86,10 +86,6 @@ const PROGRAMS_EXCEPTIONS: &[(&str, &str)] = &[
     ("workloads/protocol.rs", "subject"),
     // The operations of `config.api` are derived in a run.
     ("workloads/declared/variation.rs", "subject"),
-    // Decoders report the events of requests.
-    ("preview/frames.rs", "requests"),
-    ("preview/http2.rs", "requests"),
-    ("preview/postgres.rs", "requests"),
 ];
 
 /// Returns the text after each `crate::` in a file, ignoring the file's unit tests.

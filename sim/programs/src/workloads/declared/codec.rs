@@ -4,8 +4,7 @@ use super::call::Args;
 use super::sessions::SessionState;
 use crate::client::grpc;
 use crate::config::{Config, Declaration, Session, expand, percent_encode, plain_text};
-use crate::wire::http1::{Decoder, Part};
-use crate::wire::redirect::{MAX_HOPS, Redirect};
+use crate::wire::http1::{MAX_HOPS, Parser, Part, Redirect};
 use serde_json::Value;
 use squall_config::api::Protos;
 use std::borrow::Cow;
@@ -74,7 +73,7 @@ impl Invocation<'_> {
         is_own_server: &dyn Fn(&str, u16) -> bool,
     ) -> Option<Hop> {
         let Declaration { http, succeeds, fails, absent, .. } = self.declaration;
-        let Ok(Some(Part::Head(head))) = Decoder::for_responses().next(&mut &*received) else {
+        let Ok(Some(Part::Head(head))) = Parser::for_responses().next(&mut &*received) else {
             return None;
         };
         if [succeeds, fails, absent].iter().any(|it| it.contains(&head.status))

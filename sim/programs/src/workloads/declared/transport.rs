@@ -5,10 +5,11 @@ use super::DeclaredWorkload;
 use super::call::{Args, Call, call_of, model_name};
 use super::codec::{Hop, Invocation};
 use super::http::decode_value;
-use crate::client::http::{self, ParseError};
+use crate::client::http;
 use crate::client::{BuiltInClient, Outcome, redis};
 use crate::config::{Client, Declaration, expand, plain_text};
 use crate::server;
+use crate::wire::{ParseError, resp};
 use crate::workloads::model::{Answer, Operation, WorkloadModel};
 use serde_json::Value;
 use squall::prelude::Request;
@@ -36,7 +37,7 @@ impl DeclaredWorkload {
         }
         let words = self.declarations[&call.name].command.iter();
         let words = words.map(|word| expand(word, &mut |name| plain_text(&args[name])));
-        Ok(redis::encode_command(&words.collect::<Vec<_>>()))
+        Ok(resp::encode_command(&words.collect::<Vec<_>>()))
     }
 
     pub(crate) fn declaration(&self, request: &Request<WorkloadModel>) -> &Declaration {
@@ -105,7 +106,7 @@ impl DeclaredWorkload {
         let built_in = self.built_in_operation(call);
         let (value, is_reusable) = if self.client == Client::Redis {
             let mut rest = received;
-            let reply = redis::parse_reply(&mut rest, 0)?;
+            let reply = resp::parse_reply(&mut rest)?;
             if built_in.is_none() {
                 return Ok((decode_reply(call, reply), rest.is_empty()));
             }

@@ -1,7 +1,8 @@
-//! Describes HTTP/1 requests and responses.
+//! Describes the TCP segments of HTTP/1 requests and responses.
 
-use super::Preview;
-use crate::wire::http1::{Decoder, Part};
+use super::{Parser, Part};
+use crate::base::text::shorten;
+use crate::wire::payload::Preview;
 use flate2::read::{GzDecoder, ZlibDecoder};
 use std::io::Read;
 
@@ -9,26 +10,26 @@ use std::io::Read;
 const MAX_PREFIX: usize = 4000;
 
 /// The start of a chunked or compressed body, which is needed to decode the body's later segments.
-pub(super) struct Body {
+pub(crate) struct Body {
     is_chunked: bool,
     is_compressed: bool,
-    decoder: Decoder,
+    parser: Parser,
     /// The first bytes of the body, without chunk framing.
     raw: Vec<u8>,
 }
 
 impl Body {
     /// Returns the body of the message at the start of `bytes`, if it is chunked or compressed.
-    pub(super) fn detect(bytes: &[u8]) -> Option<Body> {
+    pub(crate) fn detect(bytes: &[u8]) -> Option<Body> {
         parse(bytes).map(|(_, body)| body).filter(|body| body.is_chunked || body.is_compressed)
     }
 
     /// Appends a segment, and describes the text that it adds.
-    pub(super) fn describe_segment(&mut self, bytes: &[u8]) -> Preview {
+    pub(crate) fn describe_segment(&mut self, bytes: &[u8]) -> Preview {
         let known = self.decode().len();
         self.append(bytes);
         match to_words(self.decode().get(known..).unwrap_or_default()) {
-            Some(text) => Preview::readable(&format!("… {}", super::shorten(&text))),
+            Some(text) => Preview::readable(&format!("… {}", shorten(&text))),
             None if self.is_chunked && bytes == b"0\r\n\r\n" => Preview::opaque("… end of body"),
             None => Preview::of_fragment(bytes),
         }
@@ -37,7 +38,7 @@ impl Body {
     /// Decodes the next bytes, up to the end of the message or an error.
     fn append(&mut self, mut bytes: &[u8]) {
         loop {
-            match self.decoder.next(&mut bytes) {
+            match self.parser.next(&mut bytes) {
                 Ok(Some(Part::Head(head))) => {
                     (self.is_chunked, self.is_compressed) = (head.is_chunked, head.is_compressed);
                 }
@@ -55,12 +56,12 @@ impl Body {
 }
 
 /// Returns true if `bytes` begins a request or a response.
-pub(super) fn is_message(bytes: &[u8]) -> bool {
+pub(crate) fn is_message(bytes: &[u8]) -> bool {
     parse(bytes).is_some()
 }
 
 /// Returns the start line of an HTTP message. A text body is appended on the same line.
-pub(super) fn describe(bytes: &[u8]) -> Option<String> {
+pub(crate) fn describe(bytes: &[u8]) -> Option<String> {
     let (first, body) = parse(bytes)?;
     Some(match to_words(&body.decode()) {
         Some(text) => format!("{first} {text}"),
@@ -69,7 +70,7 @@ pub(super) fn describe(bytes: &[u8]) -> Option<String> {
 }
 
 /// Describes the start of a gzip stream of text, such as the body of an HTTP/2 response.
-pub(super) fn describe_gzip(bytes: &[u8]) -> Option<String> {
+pub(crate) fn describe_gzip(bytes: &[u8]) -> Option<String> {
     let text = is_gzip(bytes).then(|| to_words(&decompress(bytes)))??;
     Some(format!("(gzip) {text}"))
 }
@@ -82,8 +83,8 @@ fn parse(bytes: &[u8]) -> Option<(String, Body)> {
         .into_iter()
         .find_map(|version| first.strip_prefix(version).or_else(|| first.strip_suffix(version)))?;
     let is_response = bytes.starts_with(b"HTTP/");
-    let decoder = if is_response { Decoder::for_responses() } else { Decoder::for_requests() };
-    let mut body = Body { is_chunked: false, is_compressed: false, decoder, raw: Vec::new() };
+    let parser = if is_response { Parser::for_responses() } else { Parser::for_requests() };
+    let mut body = Body { is_chunked: false, is_compressed: false, parser, raw: Vec::new() };
     body.append(bytes);
     Some((first.trim().to_string(), body))
 }
@@ -91,8 +92,9 @@ fn parse(bytes: &[u8]) -> Option<(String, Body)> {
 /// Puts a body on one line. Omits HTML and binary bodies, which are unreadable in a preview.
 fn to_words(body: &[u8]) -> Option<String> {
     let body = String::from_utf8_lossy(body);
-    let is_plain = body.chars().all(|it| !it.is_control() || it.is_whitespace())
-        && !body.trim_start().starts_with('<');
+    let is_plain =
+        body.chars().all(|character| !character.is_control() || character.is_whitespace())
+            && !body.trim_start().starts_with('<');
     let words: Vec<&str> = body.split_whitespace().collect();
     (is_plain && !words.is_empty()).then(|| words.join(" "))
 }

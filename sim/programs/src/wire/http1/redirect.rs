@@ -1,7 +1,7 @@
 //! Resolves the `Location` of an HTTP redirect (RFC 9110, section 15.4).
 
+use super::Head;
 use crate::config::split_url;
-use crate::wire::http1::Head;
 
 /// The longest chain of redirects that squall follows.
 pub(crate) const MAX_HOPS: u32 = 10;
@@ -73,7 +73,10 @@ mod tests {
         ] {
             let head = Head { status: 302, location: Some(location.into()), ..Head::default() };
             let found = Redirect::of(&head, "/shop/orders/7?x=/y");
-            assert_eq!(found.as_ref().map(|it| (it.server.clone(), &*it.target)), expected);
+            assert_eq!(
+                found.as_ref().map(|found| (found.server.clone(), &*found.target)),
+                expected
+            );
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Describes a Protocol Buffers message without its schema, by field numbers.
 
+use crate::base::text::shorten;
+
 /// The maximum depth to which nested messages are decoded.
 const MAX_DEPTH: u32 = 4;
 /// How many fields of a message are decoded.
@@ -37,7 +39,7 @@ fn describe_bytes(bytes: &[u8], depth: u32) -> String {
     if let Ok(text) = std::str::from_utf8(bytes)
         && !text.contains(char::is_control)
     {
-        return format!("\"{}\"", super::shorten(text));
+        return format!("\"{}\"", shorten(text));
     }
     let nested = depth.checked_sub(1).and_then(|depth| describe_message(bytes, depth));
     nested.unwrap_or_else(|| format!("{} bytes", bytes.len()))

@@ -1,4 +1,4 @@
-//! An incremental decoder of HTTP/1 messages (RFC 9112), for clients, probes, previews and the
+//! An incremental parser of HTTP/1 messages (RFC 9112), for clients, probes, previews and the
 //! request tracker.
 
 use httparse::{Header, Status};
@@ -6,7 +6,7 @@ use httparse::{Header, Status};
 /// The limit on a head, a chunk size line or a trailer, in bytes.
 const MAX_BUFFER: usize = 1 << 20;
 
-/// A description of the input that the decoder expected, such as `an HTTP chunk size`.
+/// A description of the input that the parser expected, such as `an HTTP chunk size`.
 pub(crate) type Expected = &'static str;
 
 /// The start line and the headers of a message.
@@ -49,22 +49,22 @@ enum State {
     Trailers,
 }
 
-/// Decodes one direction of a connection.
+/// Parses one direction of a connection.
 #[derive(Debug, Default)]
-pub(crate) struct Decoder {
+pub(crate) struct Parser {
     reads_requests: bool,
     state: State,
     /// The incomplete head or line.
     buffer: Vec<u8>,
 }
 
-impl Decoder {
-    pub(crate) fn for_requests() -> Decoder {
-        Decoder { reads_requests: true, ..Decoder::default() }
+impl Parser {
+    pub(crate) fn for_requests() -> Parser {
+        Parser { reads_requests: true, ..Parser::default() }
     }
 
-    pub(crate) fn for_responses() -> Decoder {
-        Decoder::default()
+    pub(crate) fn for_responses() -> Parser {
+        Parser::default()
     }
 
     /// Returns true if the end of the connection would complete the current body.
@@ -158,16 +158,18 @@ impl Decoder {
         if parsed.is_partial() {
             return Ok(None);
         }
-        let has = |name, element: &str| elements(&headers, name).iter().any(|it| it == element);
+        let has =
+            |name, element: &str| elements(&headers, name).iter().any(|other| other == element);
         head.is_persistent =
             !has("connection", "close") && (version == Some(1) || has("connection", "keep-alive"));
-        let has_coding = |it| has("content-encoding", it) || has("transfer-encoding", it);
+        let has_coding =
+            |coding| has("content-encoding", coding) || has("transfer-encoding", coding);
         head.is_compressed = has_coding("gzip") || has_coding("deflate");
         self.state = self.body_state(head.status, &headers)?;
         head.is_chunked = self.state == State::ChunkSize;
         head.is_open_ended = !matches!(self.state, State::Sized(_));
-        let location = headers.iter().find(|it| it.name.eq_ignore_ascii_case("location"));
-        head.location = location.map(|it| String::from_utf8_lossy(it.value).into_owned());
+        let location = headers.iter().find(|header| header.name.eq_ignore_ascii_case("location"));
+        head.location = location.map(|header| String::from_utf8_lossy(header.value).into_owned());
         head.bytes = std::mem::take(&mut self.buffer);
         Ok((self.state != State::Head).then_some(head))
     }

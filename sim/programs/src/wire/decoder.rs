@@ -1,0 +1,129 @@
+//! The trait that a protocol implements, and the events that it emits.
+
+use super::{Call, Status};
+use crate::base::text::shorten;
+
+/// Decodes both directions of one connection.
+pub(crate) trait Decoder {
+    /// Decodes the next bytes of one side, which may end anywhere in a message. No input may cause
+    /// a panic. After an error, the decoder gets no more bytes.
+    fn feed(&mut self, side: Side, bytes: &[u8], out: &mut Output) -> Result<(), Undecodable>;
+
+    /// Returns true if the server's FIN completes the current response.
+    fn ends_at_close(&self) -> bool {
+        false
+    }
+
+    /// Returns true if the client has begun a handshake to which the server has not responded.
+    fn awaits_handshake(&self) -> bool {
+        false
+    }
+}
+
+/// The rest of a connection is not in the decoder's protocol, as when TLS begins.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Undecodable;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Side {
+    Client,
+    Server,
+}
+
+/// What the reader of a decoder's events needs. A decoder may skip the work for the rest.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Detail {
+    /// The verbs and targets of calls, and the statuses of responses.
+    Routes,
+    /// Routes, and [`Event::Description`].
+    Descriptions,
+    /// Routes, all other fields of calls, [`Event::Code`] and [`Event::Body`].
+    Contents,
+}
+
+/// An event in the life of a call. The `u32` is its HTTP/2 stream, or 0 in a protocol whose
+/// responses arrive in order.
+#[derive(Debug)]
+pub(crate) enum Event {
+    /// A call begins, and its body may follow. For an HTTP/1 `GET`, `get` holds the request's bytes.
+    Call { stream: u32, call: Box<Call>, get: Option<Vec<u8>> },
+    /// The client has sent a part of the call's body.
+    Upload(u32),
+    /// The status of the response. A response without this event has succeeded.
+    Status(u32, Status),
+    /// A part of the response's body has arrived.
+    Data(u32),
+    /// The response is complete.
+    End(u32),
+    /// The client no longer waits for the response.
+    Cancel(u32),
+    /// The connection has changed to a protocol without calls.
+    Upgrade,
+    /// A preview of the bytes from which the next event was decoded.
+    Description(Description),
+    /// The value of [`super::Response::code`].
+    Code(u32, String),
+    /// The next bytes of the body of a call or of its response, depending on the side.
+    Body(u32, Vec<u8>),
+}
+
+/// The preview of a message or a frame.
+#[derive(Debug)]
+pub(crate) enum Description {
+    /// Application data, such as a query or an RPC, or an error.
+    Content(String),
+    /// A hex dump of application data.
+    Binary(String),
+    /// The name of a control frame. It is shown only if the segment carries no application data.
+    Control(&'static str),
+    /// Like [`Description::Control`], for a change of the connection's state that is worth a row.
+    Status(&'static str),
+}
+
+/// Collects the events of a decoder.
+pub(crate) struct Output {
+    pub(super) detail: Detail,
+    pub(crate) events: Vec<Event>,
+}
+
+impl Output {
+    pub(crate) fn new(detail: Detail) -> Output {
+        Output { detail, events: Vec::new() }
+    }
+
+    pub(super) fn push(&mut self, event: Event) {
+        self.events.push(event);
+    }
+
+    pub(super) fn call(&mut self, stream: u32, call: Call) {
+        self.push(Event::Call { stream, call: Box::new(call), get: None });
+    }
+
+    /// Describes the bytes of the events that follow, if the reader needs that.
+    pub(super) fn describe(&mut self, describe: impl FnOnce() -> Description) {
+        if self.detail == Detail::Descriptions {
+            self.push(Event::Description(describe()));
+        }
+    }
+
+    pub(super) fn code(&mut self, stream: u32, code: impl FnOnce() -> String) {
+        if self.detail == Detail::Contents {
+            self.push(Event::Code(stream, code()));
+        }
+    }
+
+    pub(super) fn body(&mut self, stream: u32, bytes: &[u8]) {
+        if self.detail == Detail::Contents {
+            self.push(Event::Body(stream, bytes.to_vec()));
+        }
+    }
+}
+
+/// Classifies a status code of HTTP. `text` describes the response.
+pub(super) fn http_status(code: u16, text: &str) -> Status {
+    match code {
+        ..400 => Status::Succeeded,
+        400..500 => Status::Rejected(shorten(text.trim_end())),
+        _ => Status::Failed(shorten(text.trim_end())),
+    }
+}
