@@ -2,7 +2,7 @@
 
 use super::{Answer, BuiltInClient, Operation, Outcome};
 use crate::wire::ParseError;
-use crate::wire::http1::{Parser, Part};
+use crate::wire::http1::{Parser, Part, encode_request};
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 use squall::prelude::{KvAnswer, KvOp};
 use std::io::Read;
@@ -20,7 +20,7 @@ impl BuiltInClient for Http {
 
     fn encode(&self, operation: &Operation) -> Option<Vec<u8>> {
         let is_read = matches!(operation, Operation::Key(KvOp::Read { .. }));
-        is_read.then(|| b"GET / HTTP/1.1\r\nHost: x\r\n\r\n".to_vec())
+        is_read.then(|| encode_request("GET", "/", &[("Host", "x")], None))
     }
 
     fn decode(&self, received: &[u8], _: &Operation) -> Option<(usize, Outcome)> {
@@ -92,8 +92,7 @@ impl Response {
 }
 
 pub(super) fn post(path: &str, body: &str) -> Vec<u8> {
-    let length = body.len();
-    format!("POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {length}\r\n\r\n{body}").into()
+    encode_request("POST", path, &[("Host", "x")], Some(body))
 }
 
 /// Implements [`BuiltInClient::decode`] for a protocol on top of HTTP. A malformed response

@@ -4,13 +4,11 @@ use super::request::{Request, resolve_host};
 use crate::base::address::{PROBE_ADDRESS, probe_id};
 use crate::config::{Config, LOCAL_HOSTS, kind_of};
 use crate::host::Run;
-use crate::requests::{Connection, FailureKind, Side, Status};
-use crate::wire::http1::{Head, MAX_HOPS, Parser, Part, Redirect};
+use crate::requests::{Exchange, FailureKind, Status};
+use crate::wire::http1::{Head, MAX_HOPS, Redirect};
 use squall::prelude::*;
-use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response, TapEnd};
+use squall_tracer::ipc::{ClientAction, Input, Response};
 
-/// How many bytes at the start of a response are kept.
-const PREFIX_SIZE: usize = 1024;
 /// A gRPC message with the `HealthCheckResponse` whose status is `NOT_SERVING`.
 const NOT_SERVING: &[u8] = &[0, 0, 0, 0, 2, 8, 2];
 pub(super) const REFUSED: &str = "connection refused";
@@ -23,15 +21,10 @@ pub(super) struct Hop {
 }
 
 pub(super) struct Attempt {
-    id: ClientId,
     hop: Hop,
     redirects: u32,
     pub(super) sent: Span,
-    pub(super) connection: Connection,
-    prefix: Vec<u8>,
-    /// Reads `head`, until it is complete or the response turns out not to be HTTP/1.
-    parser: Option<Parser>,
-    head: Option<Head>,
+    pub(super) exchange: Exchange,
 }
 
 /// The result of a request.
@@ -56,16 +49,13 @@ pub(super) struct Context<'a> {
 
 impl Attempt {
     pub(super) fn start(hop: Hop, sent: Span, run: &Run, inputs: &mut Vec<Input>) -> Attempt {
-        let (id, port) = (probe_id(run.next_job_id()), hop.port);
-        let (mut connection, bytes) = (Connection::default(), hop.request.encode(port));
-        connection.feed(Side::Client, &bytes, Time::ZERO);
-        inputs.push(Input::Client(id, ClientAction::Connect { from: PROBE_ADDRESS, port }));
+        let bytes = hop.request.encode(hop.port);
+        let exchange = Exchange::new(probe_id(run.next_job_id()), &bytes);
+        inputs.push(exchange.input(ClientAction::Connect { from: PROBE_ADDRESS, port: hop.port }));
         if !bytes.is_empty() {
-            inputs.push(Input::Client(id, ClientAction::Send(bytes)));
+            inputs.push(exchange.input(ClientAction::Send(bytes)));
         }
-        // Without a head, a plan of an earlier release sees neither redirects nor streams.
-        let parser = run.rules.compares_recovery.then(Parser::for_responses);
-        Attempt { id, hop, redirects: 0, sent, connection, prefix: Vec::new(), parser, head: None }
+        Attempt { hop, redirects: 0, sent, exchange }
     }
 
     /// Returns the result if the request has ended, and then closes its connection. The route's
@@ -76,36 +66,40 @@ impl Attempt {
         is_stream: &mut Option<bool>,
         inputs: &mut Vec<Input>,
     ) -> Option<Ended> {
-        let (is_closed, is_timeout) = (self.receive(cx), self.sent + cx.timeout <= cx.now);
-        let is_established = self.connection.is_established;
-        let has_begun = self.head.as_ref().is_some_and(|it| it.is_open_ended && it.status < 300);
-        let mut status = match self.connection.ended.first() {
+        let size = self.exchange.receive(cx.response);
+        cx.run.check_response_size(self.hop.node, size);
+        let is_closed = self.exchange.is_closed;
+        let is_established = self.exchange.is_established();
+        let is_timeout = self.sent + cx.timeout <= cx.now;
+        let has_begun = self.head(cx).is_some_and(|head| head.is_open_ended && head.status < 300);
+        let mut status = match self.exchange.status() {
             None if has_begun && is_stream.unwrap_or(is_timeout) => Status::Succeeded,
             _ if is_closed && !is_established => Status::Failed(REFUSED.to_string()),
             _ if is_timeout => {
                 Status::Failed(format!("{} within {}", FailureKind::NO_RESPONSE, cx.timeout))
             }
             _ if self.hop.request == Request::Connect
-                && cx.response.accepted.contains(&self.id) =>
+                && self.exchange.is_accepted_in(cx.response) =>
             {
                 Status::Succeeded
             }
-            Some(ended) if self.hop.request == Request::GrpcHealth => {
-                health_status(&ended.status, &self.prefix)
+            Some(status) if self.hop.request == Request::GrpcHealth => {
+                health_status(status, &self.exchange.prefix)
             }
-            Some(ended) => ended.status.clone(),
+            Some(status) => status.clone(),
             None if is_closed => Status::Failed("connection closed".to_string()),
             None => return None,
         };
         if !is_closed {
-            inputs.push(Input::Client(self.id, ClientAction::Close));
+            inputs.push(self.exchange.input(ClientAction::Close));
         }
-        let (sent, prefix) = (self.sent, std::mem::take(&mut self.prefix));
+        let (sent, prefix) = (self.sent, std::mem::take(&mut self.exchange.prefix));
         let mut elsewhere = if status == Status::Succeeded { self.next_hop(cx) } else { None };
-        if let Some(hop) = elsewhere.take_if(|it| it.node == self.hop.node) {
+        if let Some(hop) = elsewhere.take_if(|hop| hop.node == self.hop.node) {
             let redirects = self.redirects + 1;
             if redirects <= MAX_HOPS {
-                *self = Attempt { redirects, prefix, ..Attempt::start(hop, sent, cx.run, inputs) };
+                *self = Attempt { redirects, ..Attempt::start(hop, sent, cx.run, inputs) };
+                self.exchange.prefix = prefix;
                 return None;
             }
             status = Status::Rejected("too many redirects".to_string());
@@ -116,38 +110,16 @@ impl Attempt {
         Some(Ended { sent, status, prefix, is_established, is_timeout, elsewhere })
     }
 
-    /// Processes the events of the connection. Returns true if it has been closed.
-    fn receive(&mut self, cx: &Context<'_>) -> bool {
-        let mut is_closed = false;
-        for (_, event) in cx.response.clients.iter().filter(|(id, _)| *id == self.id) {
-            match event {
-                ClientEvent::Connected => self.connection.is_established = true,
-                ClientEvent::Data(bytes) => {
-                    cx.run.check_response_size(self.hop.node, bytes.len());
-                    self.prefix.extend(bytes.iter().take(PREFIX_SIZE - self.prefix.len()));
-                    self.connection.feed(Side::Server, bytes, Time::ZERO);
-                    if let Some(mut parser) = self.parser.take() {
-                        match parser.next(&mut &bytes[..]) {
-                            Ok(None) => self.parser = Some(parser),
-                            Ok(Some(Part::Head(head))) => self.head = Some(head),
-                            _ => {}
-                        }
-                    }
-                }
-                ClientEvent::Closed => is_closed = true,
-                _ => {}
-            }
-        }
-        if is_closed {
-            self.connection.close(TapEnd::ServerClosed, Time::ZERO);
-        }
-        is_closed
+    /// Returns the head of an HTTP/1 response. A plan of an earlier release never gets one, so that
+    /// it sees neither redirects nor streams.
+    fn head(&self, cx: &Context<'_>) -> Option<&Head> {
+        if cx.run.rules.compares_recovery { self.exchange.head.as_ref() } else { None }
     }
 
     /// Returns the request to which the response redirects, unless that leaves the project.
     fn next_hop(&self, cx: &Context<'_>) -> Option<Hop> {
         let (Hop { node, port, request }, roster) = (&self.hop, &cx.run.roster);
-        let redirect = Redirect::of(self.head.as_ref()?, request.line().1)?;
+        let redirect = Redirect::of(self.head(cx)?, request.line().1)?;
         let request = request.redirected(&redirect);
         let (host, next_port) = redirect.server.unwrap_or((LOCAL_HOSTS[0].to_string(), *port));
         let serves = |it: &NodeId| {

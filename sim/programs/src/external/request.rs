@@ -2,7 +2,7 @@
 
 use crate::base::{InvalidSetting, invalid};
 use crate::config::{Config, LOCAL_HOSTS, Program, TypedRequest, select_nodes, split_url};
-use crate::wire::http1::Redirect;
+use crate::wire::http1::{Redirect, encode_request};
 use crate::wire::http2::frame::{self, DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, SETTINGS};
 use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::scenario::{Roster, Scenario};
@@ -60,7 +60,7 @@ impl Request {
             Request::GrpcHealth => return encode_health_check(&host),
             Request::Connect => return Vec::new(),
         };
-        let mut defaults = vec![
+        let mut fields = vec![
             ("Host", &*host),
             ("User-Agent", "squall"),
             ("Accept", "*/*"),
@@ -68,20 +68,15 @@ impl Request {
         ];
         if !body.is_empty() {
             let is_json = serde_json::from_str::<serde_json::Value>(body).is_ok();
-            defaults.push((
+            fields.push((
                 "Content-Type",
                 if is_json { "application/json" } else { "application/x-www-form-urlencoded" },
             ));
         }
-        defaults.retain(|(name, _)| !headers.iter().any(|it| it.0.eq_ignore_ascii_case(name)));
-        let mut head = format!("{method} {target} HTTP/1.1\r\n");
-        for (name, value) in defaults.into_iter().chain(headers.iter().map(|it| (&*it.0, &*it.1))) {
-            head += &format!("{name}: {value}\r\n");
-        }
-        if !body.is_empty() || !matches!(method.as_str(), "GET" | "HEAD") {
-            head += &format!("Content-Length: {}\r\n", body.len());
-        }
-        format!("{head}\r\n{body}").into_bytes()
+        fields.retain(|(name, _)| !headers.iter().any(|(own, _)| own.eq_ignore_ascii_case(name)));
+        fields.extend(headers.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+        let has_body = !body.is_empty() || !matches!(method.as_str(), "GET" | "HEAD");
+        encode_request(method, target, &fields, has_body.then_some(body))
     }
 }
 

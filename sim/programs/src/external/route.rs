@@ -93,7 +93,8 @@ impl Route {
     }
 
     pub(super) fn is_closed_port(&self) -> bool {
-        let is_connected = self.attempt.as_ref().is_some_and(|it| it.connection.is_established);
+        let is_connected =
+            self.attempt.as_ref().is_some_and(|attempt| attempt.exchange.is_established());
         !self.is_identified
             && !is_connected
             && self.samples.last().and_then(Sample::failure) == Some(REFUSED)

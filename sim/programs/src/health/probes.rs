@@ -2,9 +2,9 @@
 
 use crate::base::address::{PROBE_ADDRESS, probe_id};
 use crate::host::Epilogue;
-use crate::requests::{Connection, Side, Status};
+use crate::requests::{Exchange, Status};
 use squall::prelude::*;
-use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, TapEnd};
+use squall_tracer::ipc::ClientAction;
 use std::fmt::{self, Display};
 
 pub(super) const RETRY_INTERVAL: Span = Span::millis(500);
@@ -66,38 +66,39 @@ impl Probe<'_> {
 
     pub(super) fn attempt(self, epilogue: &mut Epilogue<'_>, node: NodeId) -> Result<(), Finding> {
         let id = probe_id(epilogue.run.next_job_id());
+        let mut exchange = Exchange::new(id, self.request.unwrap_or_default());
         let connect = ClientAction::Connect { from: PROBE_ADDRESS, port: self.port };
-        epilogue.send(node, Span::ZERO, vec![Input::Client(id, connect)]);
-        let (delay, bytes) =
-            self.request.map_or((DEFERRAL_WAIT, &b"\r\n"[..]), |it| (Span::ZERO, it));
-        epilogue.send(node, delay, vec![Input::Client(id, ClientAction::Send(bytes.to_vec()))]);
-        let result = self.await_response(epilogue, id);
-        epilogue.send(node, Span::ZERO, vec![Input::Client(id, ClientAction::Close)]);
+        epilogue.send(node, Span::ZERO, vec![exchange.input(connect)]);
+        let (delay, bytes) = match self.request {
+            Some(request) => (Span::ZERO, request),
+            None => (DEFERRAL_WAIT, &b"\r\n"[..]),
+        };
+        epilogue.send(node, delay, vec![exchange.input(ClientAction::Send(bytes.to_vec()))]);
+        let result = self.await_response(epilogue, &mut exchange);
+        epilogue.send(node, Span::ZERO, vec![exchange.input(ClientAction::Close)]);
         epilogue.wait(Span::ZERO);
         result
     }
 
-    fn await_response(self, epilogue: &mut Epilogue<'_>, id: ClientId) -> Result<(), Finding> {
-        let start = epilogue.now();
-        let (mut connection, mut is_accepted) = (Connection::new(start), false);
-        connection.feed(Side::Client, self.request.unwrap_or_default(), start);
-        while let Some(response) = epilogue.step(start + self.timeout) {
-            is_accepted |= response.accepted.contains(&id);
+    fn await_response(
+        self,
+        epilogue: &mut Epilogue<'_>,
+        exchange: &mut Exchange,
+    ) -> Result<(), Finding> {
+        let deadline = epilogue.now() + self.timeout;
+        let mut is_accepted = false;
+        while let Some(response) = epilogue.step(deadline) {
+            is_accepted |= exchange.is_accepted_in(&response);
             if is_accepted && self.request.is_none() {
                 return Ok(());
             }
-            for (_, event) in response.clients.iter().filter(|(other, _)| *other == id) {
-                match event {
-                    ClientEvent::Connected => {}
-                    ClientEvent::Data(bytes) => {
-                        connection.feed(Side::Server, bytes, epilogue.now())
-                    }
-                    _ if is_accepted => connection.close(TapEnd::ServerClosed, epilogue.now()),
-                    _ => return Err(Finding::Refused),
-                }
+            exchange.receive(&response);
+            if exchange.is_dropped {
+                exchange.close();
             }
-            match connection.ended.pop().map(|exchange| exchange.status) {
-                Some(Status::Failed(problem)) => return Err(Finding::Failed(problem)),
+            match exchange.status() {
+                _ if exchange.is_closed && !is_accepted => return Err(Finding::Refused),
+                Some(Status::Failed(problem)) => return Err(Finding::Failed(problem.clone())),
                 Some(_) => return Ok(()),
                 None => {}
             }

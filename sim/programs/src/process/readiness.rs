@@ -8,10 +8,11 @@ use crate::base::address::{PROBE_ADDRESS, probe_id};
 use crate::config::{Program, Ready};
 use crate::host::Run;
 use crate::preview;
-use crate::wire::http1::{Parser, Part};
+use crate::requests::Exchange;
+use crate::wire::http1::encode_request;
 use squall::prelude::{NodeId, Span};
 use squall::sorted::VecSet;
-use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response};
+use squall_tracer::ipc::{ClientAction, Input, Response};
 
 /// The time between the end of a probe and the next one.
 const PROBE_INTERVAL: Span = Span::millis(250);
@@ -24,8 +25,7 @@ enum Probe {
     /// The next probe starts at this monotonic time.
     Due(u64),
     Http {
-        id: ClientId,
-        received: Vec<u8>,
+        exchange: Box<Exchange>,
         deadline: Deadline,
     },
     Command(Box<Task>),
@@ -96,12 +96,14 @@ impl Readiness {
             } else {
                 (PROBE_ADDRESS, run.roster.name(self.node))
             };
+            let host = format!("{host}:{port}");
             let request =
-                format!("GET {path} HTTP/1.1\r\nHost: {host}:{port}\r\nConnection: close\r\n\r\n");
-            out.push(Input::Client(id, ClientAction::Connect { from, port }));
-            out.push(Input::Client(id, ClientAction::Send(request.into_bytes())));
+                encode_request("GET", path, &[("Host", &host), ("Connection", "close")], None);
+            let exchange = Box::new(Exchange::new(id, &request));
+            out.push(exchange.input(ClientAction::Connect { from, port }));
+            out.push(exchange.input(ClientAction::Send(request)));
             let deadline = Deadline::new(now, self.probe_timeout);
-            self.probe = Probe::Http { id, received: Vec::new(), deadline };
+            self.probe = Probe::Http { exchange, deadline };
         }
     }
 
@@ -152,16 +154,10 @@ impl Readiness {
                 let result = result.map(|result| result.map_err(|failure| failure.problem));
                 (result, Input::Terminate(task.id()))
             }
-            Probe::Http { id, received, deadline } => {
-                let mut is_over = deadline.poll_expired(now);
-                for (_, event) in response.clients.iter().filter(|(other, _)| other == id) {
-                    match event {
-                        ClientEvent::Data(bytes) => received.extend_from_slice(bytes),
-                        ClientEvent::Closed => is_over = true,
-                        _ => {}
-                    }
-                }
-                (http_probe_result(received, is_over), Input::Client(*id, ClientAction::Reset))
+            Probe::Http { exchange, deadline } => {
+                exchange.receive(response);
+                let is_over = deadline.poll_expired(now) || exchange.is_closed;
+                (http_probe_result(exchange, is_over), exchange.input(ClientAction::Reset))
             }
         };
         let Some(Err(problem)) = result else { return result.is_some() };
@@ -210,28 +206,37 @@ impl Readiness {
 
 /// Returns the result of an HTTP probe, or `None` while it is still pending. A status from 200 to
 /// 399 is a success.
-fn http_probe_result(mut received: &[u8], is_over: bool) -> Option<Result<(), String>> {
-    match Parser::for_responses().next(&mut received) {
-        Ok(Some(Part::Head(head))) if (200..400).contains(&head.status) => Some(Ok(())),
+fn http_probe_result(exchange: &Exchange, is_over: bool) -> Option<Result<(), String>> {
+    match &exchange.head {
+        Some(head) if (200..400).contains(&head.status) => Some(Ok(())),
         _ if !is_over => None,
-        Ok(Some(Part::Head(head))) => Some(Err(format!("got status {}", head.status))),
-        _ => Some(Err("got no HTTP response".to_string())),
+        Some(head) => Some(Err(format!("got status {}", head.status))),
+        None => Some(Err("got no HTTP response".to_string())),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use squall_tracer::ipc::{ClientEvent, JobId};
+
+    fn result_of(received: &[u8], is_over: bool) -> Option<Result<(), String>> {
+        let id = probe_id(JobId(1));
+        let mut exchange = Exchange::new(id, &encode_request("GET", "/", &[], None));
+        let mut response = Response::default();
+        response
+            .clients
+            .extend(received.chunks(5).map(|bytes| (id, ClientEvent::Data(bytes.to_vec()))));
+        exchange.receive(&response);
+        http_probe_result(&exchange, is_over)
+    }
 
     #[test]
     fn http_probe_accepts_only_successes_and_redirects() {
-        assert_eq!(http_probe_result(b"HTTP/1.1 20", false), None);
-        assert_eq!(http_probe_result(b"HTTP/1.0 204 No Content\r\n\r\n", false), Some(Ok(())));
-        assert_eq!(http_probe_result(b"HTTP/1.1 302 Found\r\n\r\n", true), Some(Ok(())));
-        assert_eq!(
-            http_probe_result(b"HTTP/1.1 503 No\r\n\r\n", true),
-            Some(Err("got status 503".into()))
-        );
-        assert!(matches!(http_probe_result(b"-ERR bad 200 command", true), Some(Err(_))));
+        assert_eq!(result_of(b"HTTP/1.1 20", false), None);
+        assert_eq!(result_of(b"HTTP/1.0 204 No Content\r\n\r\n", false), Some(Ok(())));
+        assert_eq!(result_of(b"HTTP/1.1 302 Found\r\n\r\n", true), Some(Ok(())));
+        assert_eq!(result_of(b"HTTP/1.1 503 No\r\n\r\n", true), Some(Err("got status 503".into())));
+        assert!(matches!(result_of(b"-ERR bad 200 command", true), Some(Err(_))));
     }
 }

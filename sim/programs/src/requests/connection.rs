@@ -34,7 +34,7 @@ impl Route {
 
 /// A request, and the part of its response that has arrived so far.
 #[derive(Debug)]
-pub(crate) struct Exchange {
+pub(super) struct Request {
     /// The route, before the ids and the query are removed from it.
     pub(super) route: Route,
     /// The HTTP/2 stream, or 0 in a protocol whose responses are in order.
@@ -43,7 +43,7 @@ pub(crate) struct Exchange {
     pub(super) sent: Time,
     /// When the latest part of the response arrived.
     pub(super) last_data: Option<Time>,
-    pub(crate) status: Status,
+    pub(super) status: Status,
     /// The bytes of an HTTP/1 `GET` without a body, which is safe to repeat.
     pub(super) get: Option<Vec<u8>>,
     /// Whether a successful response began, but was cut off.
@@ -51,10 +51,10 @@ pub(crate) struct Exchange {
     pub(super) transcript: Transcript,
 }
 
-impl Exchange {
-    fn new(route: Route, sent: Time) -> Exchange {
+impl Request {
+    fn new(route: Route, sent: Time) -> Request {
         let status = Status::Succeeded;
-        Exchange {
+        Request {
             route,
             stream: 0,
             sent,
@@ -66,7 +66,7 @@ impl Exchange {
         }
     }
 
-    /// Ends the exchange before its response has ended.
+    /// Ends the request before its response has ended.
     fn abort(&mut self, end: TapEnd, now: Time) {
         let problem = match end {
             _ if self.status != Status::Succeeded => return,
@@ -117,25 +117,25 @@ impl FailureKind {
 }
 
 #[derive(Default)]
-pub(crate) struct Connection {
+pub(super) struct Connection {
     pub(super) opened: Time,
-    pub(crate) is_established: bool,
+    pub(super) is_established: bool,
     has_requests: bool,
     decoder: ConnectionDecoder,
     /// For each [`Side`], the preview to attach to its next decoded event.
     texts: [String; 2],
-    /// The exchanges whose responses have not ended, oldest first.
-    pub(super) pending: VecDeque<Exchange>,
-    /// The exchanges that have ended. The caller drains this list.
-    pub(crate) ended: Vec<Exchange>,
+    /// The requests whose responses have not ended, oldest first.
+    pub(super) pending: VecDeque<Request>,
+    /// The requests that have ended. The caller drains this list.
+    pub(super) ended: Vec<Request>,
 }
 
 impl Connection {
-    pub(crate) fn new(opened: Time) -> Connection {
+    pub(super) fn new(opened: Time) -> Connection {
         Connection { opened, ..Connection::default() }
     }
 
-    pub(crate) fn feed(&mut self, side: Side, bytes: &[u8], now: Time) {
+    pub(super) fn feed(&mut self, side: Side, bytes: &[u8], now: Time) {
         if bytes.is_empty() {
             return;
         }
@@ -154,15 +154,15 @@ impl Connection {
         }
         if !matches!(self.decoder, ConnectionDecoder::Undecoded) {
             self.decoder = ConnectionDecoder::Undecoded;
-            for mut exchange in self.pending.drain(..) {
+            for mut request in self.pending.drain(..) {
                 if side == Side::Server {
-                    exchange.status = Status::Failed("malformed response".to_string());
-                    self.ended.push(exchange);
+                    request.status = Status::Failed("malformed response".to_string());
+                    self.ended.push(request);
                 }
             }
         }
         if self.pending.is_empty() && (side == Side::Client || !self.has_requests) {
-            self.begin(Exchange::new(Route::Undecoded, now));
+            self.begin(Request::new(Route::Undecoded, now));
         }
         if side == Side::Server {
             self.apply(Event::End(0), now);
@@ -171,46 +171,46 @@ impl Connection {
 
     fn transcribe(&mut self, side: Side, event: &Event) {
         let (text, mut pending) = (&mut self.texts[side as usize], self.pending.iter_mut());
-        let exchange = match event {
+        let request = match event {
             Event::Description(Description::Content(more) | Description::Binary(more)) => {
                 return transcript::append(text, more);
             }
             Event::Description(_) | Event::Code(..) | Event::Body(..) => return,
             Event::Call { .. } | Event::Upgrade => return,
             Event::Cancel(_) => None,
-            Event::Upload(stream) => pending.rfind(|exchange| exchange.stream == *stream),
+            Event::Upload(stream) => pending.rfind(|request| request.stream == *stream),
             Event::Status(stream, _) | Event::Data(stream) | Event::End(stream) => {
-                pending.find(|exchange| exchange.stream == *stream)
+                pending.find(|request| request.stream == *stream)
             }
         };
-        if let Some(exchange) = exchange {
-            exchange.transcript.add(side, text);
+        if let Some(request) = request {
+            request.transcript.add(side, text);
         }
         text.clear();
     }
 
-    fn begin(&mut self, mut exchange: Exchange) {
+    fn begin(&mut self, mut request: Request) {
         if transcript::is_transcribed() {
             let text = std::mem::take(&mut self.texts[Side::Client as usize]);
-            exchange.transcript.add(Side::Client, &text);
+            request.transcript.add(Side::Client, &text);
         }
         self.has_requests = true;
-        self.pending.push_back(exchange);
+        self.pending.push_back(request);
     }
 
     fn apply(&mut self, event: Event, now: Time) {
-        let index_of = |stream| self.pending.iter().position(|exchange| exchange.stream == stream);
+        let index_of = |stream| self.pending.iter().position(|request| request.stream == stream);
         match event {
             _ if matches!(self.decoder, ConnectionDecoder::Upgraded) => {}
             Event::Call { stream, call, get } => {
                 let route = Route::Named(call.route());
-                self.begin(Exchange { stream, get, ..Exchange::new(route, now) });
+                self.begin(Request { stream, get, ..Request::new(route, now) });
             }
             Event::Upload(stream) => {
-                if let Some(exchange) =
-                    self.pending.iter_mut().rfind(|exchange| exchange.stream == stream)
+                if let Some(request) =
+                    self.pending.iter_mut().rfind(|request| request.stream == stream)
                 {
-                    (exchange.sent, exchange.get) = (now, None);
+                    (request.sent, request.get) = (now, None);
                 }
             }
             Event::Status(stream, _) | Event::Data(stream) => {
@@ -235,19 +235,19 @@ impl Connection {
         }
     }
 
-    /// Aborts the pending exchanges. Undecoded ones stay pending, since they may need no response.
-    pub(crate) fn close(&mut self, end: TapEnd, now: Time) {
+    /// Aborts the pending requests. Undecoded ones stay pending, since they may need no response.
+    pub(super) fn close(&mut self, end: TapEnd, now: Time) {
         if !self.has_requests {
             if self.is_established && !self.decoder.awaits_handshake() {
                 return;
             }
-            self.begin(Exchange::new(Route::Connect, self.opened));
+            self.begin(Request::new(Route::Connect, self.opened));
         }
         if end == TapEnd::ServerClosed && self.decoder.ends_at_close() {
             self.apply(Event::End(0), now);
         }
         if !matches!(self.decoder, ConnectionDecoder::Undecoded) {
-            self.pending.iter_mut().for_each(|exchange| exchange.abort(end, now));
+            self.pending.iter_mut().for_each(|request| request.abort(end, now));
             self.ended.extend(self.pending.drain(..));
         }
     }
@@ -265,7 +265,7 @@ mod tests {
             bytes.chunks(size).for_each(|piece| connection.feed(side, piece, Time::ZERO));
         }
         connection.close(end, Time::ZERO + Span::secs(1));
-        let describe = |it: &Exchange| format!("{} {:?}", it.route.name(), it.status);
+        let describe = |it: &Request| format!("{} {:?}", it.route.name(), it.status);
         connection.ended.iter().map(describe).collect()
     }
 

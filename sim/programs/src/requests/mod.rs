@@ -4,17 +4,21 @@
 //! [`connection`] matches responses with requests, and [`table`] keeps the results by route.
 
 mod connection;
+mod exchange;
 mod table;
 mod transcript;
 mod tries;
 
-pub(crate) use crate::wire::{Side, Status};
-pub(crate) use connection::{Connection, FailureKind, Route};
+pub(crate) use crate::wire::Status;
+pub(crate) use connection::{FailureKind, Route};
+pub(crate) use exchange::Exchange;
 pub(crate) use table::{Peers, Sample, Source, Table, count_samples};
 pub(crate) use tries::{Comparison, Round, TRIES, Try};
 
 use crate::base::address::PROBE_ADDRESS;
 use crate::host::Run;
+use crate::wire::Side;
+use connection::Connection;
 use squall::prelude::{NodeId, Time};
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{JobId, TapEnd, TapEvent};
@@ -76,9 +80,9 @@ impl Requests {
             TapEvent::Received(bytes) => connection.feed(Side::Server, bytes, now),
             TapEvent::Ended(end) => connection.close(*end, now),
         }
-        for exchange in connection.ended.drain(..) {
-            transcript::log_exchange(*peers, &exchange, now);
-            self.table.record(*peers, exchange, Some(now));
+        for request in connection.ended.drain(..) {
+            transcript::log_request(*peers, &request, now);
+            self.table.record(*peers, request, Some(now));
         }
         if matches!(event, TapEvent::Ended(_)) {
             // After an overflow the connection is still open, but no longer observed.
@@ -104,12 +108,12 @@ impl Requests {
 
     fn remove(&mut self, key: (NodeId, u64), ended: Option<Time>) {
         let Some((peers, connection)) = self.connections.remove(&key) else { return };
-        debug_assert!(connection.ended.is_empty(), "ended exchanges are recorded at once");
+        debug_assert!(connection.ended.is_empty(), "ended requests are recorded at once");
         if connection.is_established && peers.source == Source::Program {
             self.table.connections.push((peers, connection.opened, ended));
         }
-        for exchange in connection.pending {
-            self.table.record(peers, exchange, None);
+        for request in connection.pending {
+            self.table.record(peers, request, None);
         }
     }
 

@@ -1,7 +1,7 @@
 //! The results of a run's requests, by route and client.
 
 use super::Status;
-use super::connection::{Exchange, Route};
+use super::connection::{Request, Route};
 use crate::preview;
 use squall::engine::scenario::Roster;
 use squall::engine::sim::{Injection, RouteStats};
@@ -93,8 +93,8 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    pub(super) fn record(&mut self, peers: Peers, exchange: Exchange, ended: Option<Time>) {
-        let Exchange { mut route, sent, status, get, last_data, is_truncated, .. } = exchange;
+    pub(super) fn record(&mut self, peers: Peers, request: Request, ended: Option<Time>) {
+        let Request { mut route, sent, status, get, last_data, is_truncated, .. } = request;
         let patterns = peers.server.ok().and_then(|node| self.patterns.get(&node));
         let [is_long_poll, is_named] = patterns.map_or([false; 2], |lists| {
             lists.each_ref().map(|list| list.iter().any(|it| matches_pattern(route.name(), it)))

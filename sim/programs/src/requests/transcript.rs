@@ -1,8 +1,9 @@
 //! Records short previews of each request and its response, for the run's logs.
 
-use super::connection::{Exchange, Route};
-use super::{Peers, Side, Source, Status};
+use super::connection::{Request, Route};
+use super::{Peers, Source};
 use crate::preview;
+use crate::wire::{Side, Status};
 use squall::RequestRecord;
 use squall::engine::ids::EventId;
 use squall::logs::{self, Level};
@@ -13,7 +14,7 @@ const MAX_CHARS: usize = 200;
 /// packets of the request get their own rows.
 const MAX_EVENTS: usize = 16;
 
-/// A preview of an exchange's request and response. It stays empty unless requests are logged.
+/// A preview of a request and its response. It stays empty unless requests are logged.
 #[derive(Debug, Default)]
 pub(super) struct Transcript {
     /// The previews, by [`Side`].
@@ -42,19 +43,19 @@ impl Transcript {
     }
 }
 
-/// Logs an exchange that has ended. Skips built-in clients, whose requests appear as operations.
-pub(super) fn log_exchange(peers: Peers, exchange: &Exchange, now: Time) {
+/// Logs a request that has ended. Skips built-in clients, whose requests appear as operations.
+pub(super) fn log_request(peers: Peers, request: &Request, now: Time) {
     if peers.client.is_client() || !is_transcribed() {
         return;
     }
-    let [request, response] = exchange.transcript.texts.clone();
-    let request = match &exchange.route {
+    let [sent, response] = request.transcript.texts.clone();
+    let sent = match &request.route {
         Route::Undecoded => return,
         Route::Connect => format!("connects to port {}", peers.port),
-        Route::Named(line) if request.is_empty() => preview::shorten(line),
-        Route::Named(_) => request,
+        Route::Named(line) if sent.is_empty() => preview::shorten(line),
+        Route::Named(_) => sent,
     };
-    let response = match &exchange.status {
+    let response = match &request.status {
         Status::Succeeded if response.is_empty() => "ok".to_string(),
         Status::Rejected(error) | Status::Failed(error) if !response.contains(error) => {
             error.clone()
@@ -64,12 +65,12 @@ pub(super) fn log_exchange(peers: Peers, exchange: &Exchange, now: Time) {
     let record = RequestRecord {
         client: peers.client,
         server: peers.server.ok(),
-        request,
+        request: sent,
         response,
-        has_succeeded: !matches!(exchange.status, Status::Failed(_)),
+        has_succeeded: !matches!(request.status, Status::Failed(_)),
         is_load: peers.source != Source::Program,
-        elapsed_ns: now.since(exchange.sent).as_nanos(),
-        events: exchange.transcript.events.clone(),
+        elapsed_ns: now.since(request.sent).as_nanos(),
+        events: request.transcript.events.clone(),
     };
     let json = serde_json::to_string(&record).expect("a request is plain data");
     logs::record(Level::Info, RequestRecord::TARGET, &json);

@@ -2,10 +2,12 @@
 
 mod parser;
 mod redirect;
+mod request;
 mod segments;
 
 pub(crate) use parser::{Head, Parser, Part};
 pub(crate) use redirect::{MAX_HOPS, Redirect};
+pub(crate) use request::encode_request;
 pub(crate) use segments::{Body, describe, describe_gzip, is_message};
 
 use super::decoder::http_status;

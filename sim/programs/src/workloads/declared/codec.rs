@@ -4,7 +4,7 @@ use super::call::Args;
 use super::sessions::SessionState;
 use crate::client::grpc;
 use crate::config::{Config, Declaration, Session, expand, percent_encode, plain_text};
-use crate::wire::http1::{MAX_HOPS, Parser, Part, Redirect};
+use crate::wire::http1::{MAX_HOPS, Parser, Part, Redirect, encode_request};
 use serde_json::Value;
 use squall_config::api::Protos;
 use std::borrow::Cow;
@@ -146,18 +146,17 @@ impl Codec {
         let line = invocation.fill(declaration.line(), escape_url);
         let (method, target) = line.split_once(' ').unwrap_or_default();
         let method = if hop.is_see_other { "GET" } else { method };
-        let mut text = format!("{method} {} HTTP/1.1\r\n", hop.target.as_deref().unwrap_or(target));
+        let mut fields = Vec::new();
         if header("host").is_none() {
-            text += "Host: localhost\r\n";
+            fields.push(("Host", "localhost"));
         }
-        text.extend(headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")));
+        fields.extend(headers.iter().map(|(name, value)| (name.as_str(), value.as_str())));
         if template.is_some() && header("content-type").is_none() {
-            text += "Content-Type: application/json\r\n";
+            fields.push(("Content-Type", "application/json"));
         }
-        if template.is_some() || method != "GET" {
-            text += &format!("Content-Length: {}\r\n", body.len());
-        }
-        Ok(format!("{text}\r\n{body}").into_bytes())
+        let has_body = template.is_some() || method != "GET";
+        let target = hop.target.as_deref().unwrap_or(target);
+        Ok(encode_request(method, target, &fields, has_body.then_some(&body)))
     }
 
     /// Returns what an operation has received as HTTP/1. An incomplete gRPC response is empty.
