@@ -1,0 +1,215 @@
+//! A [`System`] in memory: replicas of a server, whose handlers send statements to a database.
+
+use super::services::{Data, Handler, Service};
+use crate::{Call, CallRecord, Class, Point, Reply, Step, System, Watch};
+use serde_json::Value;
+use squall_config::programs::{Argument, Config};
+use squall_engine::ids::Time;
+use squall_engine::units::Span;
+use std::collections::{BTreeMap, VecDeque};
+
+const DATABASE: &str = "db1";
+const STATEMENT_TIME: Span = Span::millis(1);
+const TIMEOUT: Span = Span::secs(5);
+
+/// A request in progress.
+struct Request {
+    call: Call,
+    handler: Handler,
+    /// The index of the handler's next statement.
+    next: usize,
+    deadline: Time,
+}
+
+pub(super) struct Memory<'a> {
+    service: &'a Service,
+    config: &'a Config,
+    data: Data,
+    /// The requests take turns, one statement each.
+    requests: VecDeque<Request>,
+    replies: BTreeMap<u32, Reply>,
+    watch: Option<Watch>,
+    steps: Vec<Step>,
+    calls: u32,
+    reached: Option<String>,
+    held: Option<Request>,
+}
+
+fn name_replica(index: usize) -> String {
+    format!("web{}", index + 1)
+}
+
+impl<'a> Memory<'a> {
+    pub(super) fn new(service: &'a Service, config: &'a Config, seed: u64) -> Memory<'a> {
+        Memory {
+            service,
+            config,
+            data: Data::new(seed),
+            requests: VecDeque::new(),
+            replies: BTreeMap::new(),
+            watch: None,
+            steps: Vec::new(),
+            calls: 0,
+            reached: None,
+            held: None,
+        }
+    }
+
+    fn record(&mut self, client: u32, point: Option<Point>, node: &str, text: String) {
+        if self.watch.is_some() {
+            let (client, node) = (Some(client), node.to_string());
+            self.steps.push(Step { client, point, node, text, ..Step::default() });
+        }
+    }
+
+    fn respond(&mut self, request: Request, status: u16) {
+        let class = match status {
+            200..300 => Class::Succeeded,
+            300..500 => Class::Rejected,
+            _ => Class::Unknown,
+        };
+        let reply = Reply {
+            class,
+            status,
+            body: if class == Class::Succeeded { request.handler.body } else { Value::Null },
+            request: self.config.operations[&request.call.operation].line().to_string(),
+            args: request.call.args,
+            ..Reply::default()
+        };
+        self.record(request.call.client, None, "", reply.describe_status());
+        self.replies.insert(request.call.client, reply);
+    }
+
+    /// Records a request's next statement. Returns true if the request is held there.
+    fn announce(&mut self, request: &Request, text: &str) -> bool {
+        let Some(watch) = self.watch.clone() else { return false };
+        let point = Some(Point::Call(self.calls));
+        self.calls += 1;
+        self.record(request.call.client, point.clone(), DATABASE, text.to_string());
+        if watch.point == point {
+            self.reached = Some(name_replica(request.call.replica));
+        }
+        watch.point == point && watch.holds
+    }
+
+    fn advance(&mut self, mut request: Request) {
+        if self.data.now >= request.deadline {
+            return self.respond(request, 0);
+        } else if let Some(status) = request.handler.status {
+            return self.respond(request, status);
+        }
+        let statements = self.service.statements(&request.call.operation);
+        let Some(statement) = statements.get(request.next) else {
+            return self.respond(request, 200);
+        };
+        let is_repeated = std::mem::take(&mut request.handler.is_blocked);
+        if !is_repeated && self.announce(&request, statement.text) {
+            // The statement has been recorded, and runs after the hold.
+            request.handler.is_blocked = true;
+            self.held = Some(request);
+            return;
+        }
+        (statement.run)(&mut self.data, &mut request.handler);
+        request.next += usize::from(!request.handler.is_blocked);
+        self.requests.push_back(request);
+    }
+
+    fn kill(&mut self, node: &str) {
+        let is_on_node = |request: &Request| name_replica(request.call.replica) == node;
+        let (lost, others): (VecDeque<_>, _) = self.requests.drain(..).partition(is_on_node);
+        self.requests = others;
+        for request in lost {
+            self.respond(request, 0);
+        }
+        self.data.forget_memory();
+    }
+}
+
+impl System for Memory<'_> {
+    fn now(&self) -> Time {
+        self.data.now
+    }
+
+    fn can_continue(&self) -> bool {
+        true
+    }
+
+    fn step(&mut self, until: Time) -> bool {
+        let due = self.data.now + STATEMENT_TIME;
+        if due <= until
+            && let Some(request) = self.requests.pop_front()
+        {
+            self.data.now = due;
+            self.advance(request);
+            return true;
+        }
+        assert!(until < Time::MAX, "the script waits for a request that is not in progress");
+        self.data.now = until;
+        false
+    }
+
+    fn draw(&self, _: &Argument, number: u64) -> Value {
+        number.into()
+    }
+
+    fn send(&mut self, call: &Call) {
+        let arrival = format!("arrives at {}", name_replica(call.replica));
+        self.record(call.client, None, &name_replica(call.replica), arrival);
+        let handler = Handler::new(call);
+        let deadline = self.data.now + TIMEOUT;
+        self.requests.push_back(Request { call: call.clone(), handler, next: 0, deadline });
+    }
+
+    fn send_login_step(&mut self, _: u32) -> Option<String> {
+        None
+    }
+
+    fn log_out(&mut self, _: u32) {}
+
+    fn is_busy(&self, client: u32) -> bool {
+        self.requests.iter().chain(&self.held).any(|request| request.call.client == client)
+    }
+
+    fn reply(&self, client: u32) -> Reply {
+        self.replies[&client].clone()
+    }
+
+    fn workload_calls(&self) -> Vec<CallRecord> {
+        Vec::new()
+    }
+
+    fn replicas(&self, _: &str) -> Vec<(usize, String)> {
+        (0..self.service.replicas).map(|index| (index, name_replica(index))).collect()
+    }
+
+    fn is_starting(&self) -> bool {
+        false
+    }
+
+    fn restart(&mut self, node: &str) {
+        self.kill(node);
+    }
+
+    fn watch(&mut self, watch: Watch) {
+        self.watch = Some(watch);
+    }
+
+    fn reached(&self) -> Option<String> {
+        self.reached.clone()
+    }
+
+    fn release(&mut self) {
+        self.requests.extend(self.held.take());
+    }
+
+    fn cut(&mut self) {
+        for request in &mut self.requests {
+            request.handler.status = Some(500);
+        }
+    }
+
+    fn take_steps(&mut self) -> Vec<Step> {
+        self.watch = None;
+        std::mem::take(&mut self.steps)
+    }
+}
