@@ -12,4 +12,4 @@ pub mod maelstrom;
 pub mod programs;
 pub mod role_names;
 pub mod toml;
-mod yaml;
+pub mod yaml;

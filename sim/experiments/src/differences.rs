@@ -26,9 +26,24 @@ impl Difference {
         Difference { field: field.to_string(), actual, expected, read: String::new(), event: None }
     }
 
-    /// Splits the field into the operation and the JSON pointer.
-    pub(crate) fn split_field(&self) -> (&str, &str) {
-        self.field.split_at(self.field.find('/').unwrap_or(self.field.len()))
+    /// Returns true if the statuses of the experiment's own requests differ, and not a read.
+    pub(crate) fn is_status(&self) -> bool {
+        self.read.is_empty()
+    }
+
+    /// Returns the part of the field that names the operation.
+    pub(crate) fn operation(&self) -> &str {
+        self.field.split('/').next().unwrap_or_default()
+    }
+
+    /// Returns the part of the field that is a JSON pointer.
+    pub(crate) fn pointer(&self) -> &str {
+        &self.field[self.operation().len()..]
+    }
+
+    /// Returns true if one of the two fields begins with the other.
+    pub(crate) fn overlaps(&self, other: &Difference) -> bool {
+        self.field.starts_with(&other.field) || other.field.starts_with(&self.field)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The description of an experiment, as plans store it.
 
+use crate::kinds::{Role, Schedule};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use squall_config::programs::{Config, initial_nodes_of, is_default};
@@ -17,7 +18,8 @@ pub struct Experiment {
     pub(crate) requests: Vec<Request>,
     pub(crate) schedule: Schedule,
     pub(crate) reads: Vec<String>,
-    /// Whether the reads follow a new login, and are retried after a server error.
+    /// Whether the requests meet a fault. The reads then follow a new login and are retried after a
+    /// server error, in the references too. A difference must outlast `checks.recovers_within`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) reconnects: bool,
     /// Whether the wait before the reads is longer by `checks.recovers_within`.
@@ -44,24 +46,11 @@ pub(crate) struct Request {
     pub(crate) body: Option<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "snake_case")]
-pub(crate) enum Schedule {
-    /// One request, to find its points and the reads that it changes.
-    Survey,
-    Simultaneous,
-    /// The first request is held at a point while the second runs.
-    Hold(Point),
-    /// With `cuts`, the connections of a call are reset. Otherwise the point's node is killed.
-    Fault {
-        at: Point,
-        cuts: bool,
-        repeats: bool,
-    },
-    /// An invalid request, and then a valid one.
-    Rejection,
-    /// The requests one at a time.
-    Reference(Variation),
+impl Request {
+    /// Returns true if the request has the operation's own body, and each argument's first value.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.args.is_empty() && self.body.is_none()
+    }
 }
 
 /// A point in the processing of a request. Indices start at 0.
@@ -79,26 +68,20 @@ pub enum Point {
     },
 }
 
-/// How a reference differs from the others of its order.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Variation {
-    Plain,
-    /// A pause precedes the requests, which changes timestamps.
-    Later,
-    /// The experiment is repeated with new data, which changes sequential ids.
-    Twice,
-    /// This node is killed before the setup, which changes terms and instance ids.
-    Restarted(String),
-    /// A pause separates the requests, in which workers can finish.
-    Paused,
-    /// The boot has another seed and date, which changes random values.
-    Reseeded,
-    /// Every replica is read.
-    Replicas,
-}
-
 impl Experiment {
+    pub(crate) fn new(
+        setup: Vec<String>,
+        requests: Vec<Request>,
+        schedule: Schedule,
+        reads: Vec<String>,
+    ) -> Experiment {
+        Experiment { setup, requests, schedule, reads, reconnects: false, reads_late: false }
+    }
+
+    pub(crate) fn with_schedule(&self, schedule: Schedule) -> Experiment {
+        Experiment { schedule, ..self.clone() }
+    }
+
     pub(crate) fn of_plan(plan: &Plan) -> Option<Experiment> {
         Experiment::deserialize(&plan.config[PlanKey::Experiment.name()]).ok()
     }
@@ -111,26 +94,25 @@ impl Experiment {
 
     /// Returns the names of the requests' operations, as `compare.ignore` has them.
     pub(crate) fn name(&self) -> String {
-        let mut names = Vec::from_iter(self.requests.iter().map(|it| it.operation.as_str()));
+        let mut names =
+            Vec::from_iter(self.requests.iter().map(|request| request.operation.as_str()));
         names.sort_unstable();
         names.join("+")
     }
 
     /// Checks an experiment from a stored plan.
     pub fn validate(&self, config: &Config, roster: &Roster) -> Result<(), String> {
-        let requested = self.requests.iter().map(|it| &it.operation);
+        let requested = self.requests.iter().map(|request| &request.operation);
         let mut names = self.setup.iter().chain(&self.reads).chain(requested);
-        if let Some(name) = names.find(|it| !config.operations.contains_key(*it)) {
+        if let Some(name) = names.find(|name| !config.operations.contains_key(*name)) {
             return Err(format!("`{name}` is not an operation"));
         }
-        let (count, point) = match &self.schedule {
-            Schedule::Survey => (1, None),
-            Schedule::Fault { at, .. } => (1, Some(at)),
-            Schedule::Hold(point) => (2, Some(point)),
-            Schedule::Simultaneous | Schedule::Rejection => (2, None),
-            Schedule::Reference(_) => return Err("a reference is not an experiment".to_string()),
+        let (count, point) = match self.schedule.role() {
+            Role::Survey => (1, None),
+            Role::Experiment(kind) => (kind.request_count(), kind.point()),
+            Role::Reference(_) => return Err("a reference is not an experiment".to_string()),
         };
-        let mut clients = Vec::from_iter(self.requests.iter().map(|it| it.client));
+        let mut clients = Vec::from_iter(self.requests.iter().map(|request| request.client));
         clients.sort_unstable();
         if !clients.into_iter().eq(0..count) || roster.client_count() < CLIENTS {
             return Err(format!(

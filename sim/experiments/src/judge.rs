@@ -4,15 +4,14 @@
 //! Their order is fixed, so the verdict depends only on the plan.
 
 use crate::differences::{Difference, compare};
-use crate::experiment::{Schedule, Variation};
+use crate::kinds::{Kind, Order, Role};
 use crate::masks::Relation;
-use crate::references::Cache;
-use crate::schedules::Survey;
+use crate::references::{Variation, run_control};
+use crate::trial::ACCEPTED;
 use crate::verdict::{describe, describe_order, list_steps};
-use crate::{Class, Experiment, Masks, Runner, Trial, Verdict, resource};
+use crate::{Class, Experiment, Masks, Reply, Runner, Trial, Verdict, survey};
 use squall_config::programs::Config;
 use squall_engine::plan::Plan;
-use squall_engine::scenario::Waiver;
 use squall_engine::subject::PlanError;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,11 +19,6 @@ use std::sync::Arc;
 /// Where a reference has one of these statuses, a request may have any: it may have passed its
 /// check before the other request removed the resource or the permission.
 const GONE: [u16; 4] = [401, 403, 404, 410];
-const ACCEPTED: u16 = 202;
-/// Added to the seed of a reseeded reference. It exceeds the number of seeds that share a boot.
-const SEED_STEP: u64 = 1_024;
-/// Added to the clocks of a reseeded reference: a day, an hour, a minute and a second, in ns.
-const CLOCK_STEP: i64 = 90_061_000_000_000;
 
 /// Judges the trial of a run that has passed so far.
 pub fn judge(plan: &Plan, trial: &Trial, run: Runner<'_>) -> Result<Verdict, PlanError> {
@@ -34,72 +28,51 @@ pub fn judge(plan: &Plan, trial: &Trial, run: Runner<'_>) -> Result<Verdict, Pla
     };
     let mut verdict = Verdict { comparison: list_steps(trial), ..Verdict::default() };
     if replicas.failure.is_some() {
-        (replicas.comparison.requests, replicas.comparison.steps) =
-            (verdict.comparison.requests, verdict.comparison.steps);
+        replicas.comparison.requests = verdict.comparison.requests;
+        replicas.comparison.steps = verdict.comparison.steps;
         return Ok(replicas);
     }
     if let Some(error) = &trial.setup_error {
         verdict.comparison.vacuous = Some(format!("in the setup, {error}"));
         return Ok(verdict);
     }
-    let (masks, cache) = (Masks::new(&config.compare.ignore), Cache::shared());
-    let mut judge = Judge { plan, config, experiment, masks, cache, run };
-    if judge.experiment.schedule == Schedule::Survey {
-        let reply = &trial.replies[&0];
-        if judge.experiment.requests[0].succeeds && !reply.is_success() {
-            let (request, status) = (&reply.request, reply.describe_status());
-            verdict.undecided = Some(format!("`{request}` now gets {status} on its own"));
-        }
-        let survey = Survey::new(trial, judge.survey_changes(trial)?);
-        verdict.comparison.survey = serde_json::json!(survey);
-    } else {
-        verdict = judge.decide(trial, verdict)?;
+    let (masks, schedule) = (Masks::new(&config.compare.ignore), experiment.schedule.clone());
+    let mut judge = Judge { plan, config, experiment, masks, run };
+    match schedule.role() {
+        Role::Survey => survey::evaluate(&mut judge, trial, &mut verdict)?,
+        Role::Experiment(kind) => judge.decide(kind, trial, &mut verdict)?,
+        Role::Reference(_) => unreachable!("a reference runs only as a control"),
     }
     Ok(Verdict { masked: [judge.masks.list(), replicas.masked].concat(), ..verdict })
 }
 
-struct Judge<'a> {
+pub(crate) struct Judge<'a> {
     plan: &'a Plan,
-    config: Config,
-    experiment: Experiment,
-    masks: Masks,
-    cache: Arc<Cache>,
+    pub(crate) config: Config,
+    pub(crate) experiment: Experiment,
+    pub(crate) masks: Masks,
     run: Runner<'a>,
 }
 
 /// The reference that is closest to a trial.
-struct Nearest {
-    /// The clients of the requests that the reference sends.
-    order: Vec<u32>,
-    reference: Arc<Trial>,
-    differences: Vec<Difference>,
-}
-
-fn has_same_classes(one: &Trial, other: &Trial) -> bool {
-    one.replies.values().map(|it| it.class).eq(other.replies.values().map(|it| it.class))
+pub(crate) struct Nearest {
+    pub(crate) order: Order,
+    pub(crate) reference: Arc<Trial>,
+    pub(crate) differences: Vec<Difference>,
 }
 
 impl Judge<'_> {
-    fn reference(
+    /// Returns the trial of a sequential run, unless the run or its setup has failed.
+    pub(crate) fn reference(
         &self,
         order: &[u32],
         variation: &Variation,
     ) -> Result<Option<Arc<Trial>>, PlanError> {
-        let find = |client: &u32| self.experiment.requests.iter().find(|it| it.client == *client);
-        let requests = order.iter().filter_map(find).cloned().collect();
-        let schedule = Schedule::Reference(variation.clone());
-        let mut plan =
-            Experiment { requests, schedule, ..self.experiment.clone() }.to_plan(self.plan);
-        if *variation == Variation::Reseeded {
-            plan.seed = plan.seed.wrapping_add(SEED_STEP);
-            plan.clocks.offset.low += CLOCK_STEP;
-            plan.clocks.offset.high += CLOCK_STEP;
-        }
-        self.cache.run(plan, self.run)
+        run_control(&variation.to_plan(&self.experiment, order, self.plan), self.run)
     }
 
     /// Runs a reference, and adds what varies in it to the masks.
-    fn learn(
+    pub(crate) fn learn(
         &mut self,
         order: &[u32],
         variation: &Variation,
@@ -109,7 +82,7 @@ impl Judge<'_> {
             self.masks.learn(Relation::Extension(trial.arguments.clone()), &trial.state, extended);
         } else if !matches!(variation, Variation::Plain | Variation::Paused)
             && let Some(plain) = self.reference(order, &Variation::Plain)?
-            && has_same_classes(&plain, &trial)
+            && plain.has_same_classes(&trial)
         {
             self.masks.learn(Relation::Repetition, &plain.state, &trial.state);
         }
@@ -117,225 +90,154 @@ impl Judge<'_> {
     }
 
     /// Returns the operations whose observations differ from those without any request.
-    fn list_changed(&self, trial: &Trial) -> Result<BTreeSet<String>, PlanError> {
+    pub(crate) fn list_changed(&self, trial: &Trial) -> Result<BTreeSet<String>, PlanError> {
         let baseline = self.reference(&[], &Variation::Plain)?.unwrap_or_default();
         let differences = compare(&self.masks, &trial.state, &baseline.state);
-        Ok(differences.iter().map(|it| it.split_field().0.to_string()).collect())
+        Ok(differences.iter().map(|difference| difference.operation().to_string()).collect())
     }
 
-    fn survey_changes(&mut self, trial: &Trial) -> Result<BTreeSet<String>, PlanError> {
-        if trial.state.is_empty() || !trial.replies[&0].is_success() {
-            return Ok(BTreeSet::new());
-        }
-        self.learn(&[], &Variation::Later)?;
-        self.list_changed(trial)
-    }
-
-    /// Returns the sequential runs that a trial may equal. They can omit requests that failed.
-    fn list_orders(&self, trial: &Trial) -> Vec<Vec<u32>> {
-        let clients = Vec::from_iter(self.experiment.requests.iter().map(|it| it.client));
-        let mut orders = match self.experiment.schedule {
-            Schedule::Rejection => return vec![vec![clients[1]]],
-            Schedule::Fault { .. } => vec![Vec::new(), clients],
-            // The first request had ended before the second began.
-            Schedule::Hold(_) if trial.reached.is_none() => {
-                vec![clients, vec![0], vec![1], Vec::new()]
-            }
-            _ => vec![vec![0, 1], vec![1, 0], vec![0], vec![1], Vec::new()],
-        };
-        orders.retain(|order| {
-            trial.replies.iter().all(|(client, it)| order.contains(client) || !it.is_success())
-        });
-        orders
-    }
-
-    fn compare_statuses(&self, trial: &Trial, reference: &Trial) -> Option<Difference> {
-        let mut pairs = reference.replies.iter().map(|(client, it)| (&trial.replies[client], it));
+    fn compare_statuses(
+        &self,
+        kind: &dyn Kind,
+        trial: &Trial,
+        reference: &Trial,
+    ) -> Option<Difference> {
         // A 202 that only concurrency causes says that the other request's work is in progress.
-        let is_synchronous = reference.replies.values().all(|it| it.status != ACCEPTED);
-        let is_allowed = pairs.all(|(own, other)| {
-            own.class == other.class
-                || own.class == Class::Unknown && self.experiment.schedule != Schedule::Rejection
-                || own.status == ACCEPTED && is_synchronous
-                || GONE.contains(&other.status)
-                || !own.is_success() && !other.is_success()
+        let is_synchronous = reference.replies.values().all(|reply| reply.status != ACCEPTED);
+        let is_allowed = reference.replies.iter().all(|(client, expected)| {
+            let actual = &trial.replies[client];
+            actual.class == expected.class
+                || actual.class == Class::Unknown && kind.allows_errors()
+                || actual.status == ACCEPTED && is_synchronous
+                || GONE.contains(&expected.status)
+                || !actual.is_success() && !expected.is_success()
         });
-        let [own, other] = [trial, reference].map(|it| {
-            Vec::from_iter(it.replies.values().map(|it| it.describe_status())).join(" and ")
+        let [actual, expected] = [trial, reference].map(|side| {
+            Vec::from_iter(side.replies.values().map(Reply::describe_status)).join(" and ")
         });
-        (!is_allowed).then(|| Difference::new(&self.experiment.name(), own, other))
+        (!is_allowed).then(|| Difference::new(&self.experiment.name(), actual, expected))
+    }
+
+    /// Returns the references in the order in which they are tried.
+    fn list_references(&self, kind: &dyn Kind, trial: &Trial) -> Vec<(Order, Variation)> {
+        let clients = self.experiment.requests.iter().map(|request| request.client).collect();
+        let (orders, mut references) = (kind.allowed_orders(clients, trial), Vec::new());
+        for order in &orders {
+            references.push((order.clone(), Variation::Plain));
+            references.push((order.clone(), Variation::Later));
+        }
+        if !self.experiment.reads_late {
+            for variation in [Variation::Twice, kind.variation(trial), Variation::Reseeded] {
+                references.extend(orders.iter().map(|order| (order.clone(), variation.clone())));
+            }
+        }
+        references
     }
 
     /// Returns `None` if no reference matches, and one of the orders could not be run.
-    fn find_nearest(&mut self, trial: &Trial) -> Result<Option<Nearest>, PlanError> {
-        let mut stages = vec![vec![Variation::Plain, Variation::Later]];
-        match (&self.experiment.schedule, &trial.reached) {
-            _ if self.experiment.reads_late => {}
-            (Schedule::Fault { cuts: false, .. }, Some(node)) => {
-                stages.extend(
-                    [Variation::Twice, Variation::Restarted(node.clone()), Variation::Reseeded]
-                        .map(|it| vec![it]),
-                );
+    fn find_nearest(
+        &mut self,
+        kind: &dyn Kind,
+        trial: &Trial,
+    ) -> Result<Option<Nearest>, PlanError> {
+        let (mut candidates, mut is_complete) = (Vec::new(), true);
+        for (order, variation) in self.list_references(kind, trial) {
+            let Some(reference) = self.learn(&order, &variation)? else {
+                is_complete &= variation != Variation::Plain;
+                continue;
+            };
+            candidates.push(Nearest { order, reference, differences: Vec::new() });
+            // New masks can make an earlier reference match.
+            for Nearest { reference, differences, .. } in &mut candidates {
+                *differences = Vec::from_iter(self.compare_statuses(kind, trial, reference));
+                differences.extend(compare(&self.masks, &trial.state, &reference.state));
             }
-            _ => stages.extend(
-                [Variation::Twice, Variation::Paused, Variation::Reseeded].map(|it| vec![it]),
-            ),
-        }
-        let (orders, mut candidates, mut is_complete) = (self.list_orders(trial), Vec::new(), true);
-        for (stage, order) in
-            stages.iter().flat_map(|stage| orders.iter().map(move |it| (stage, it)))
-        {
-            for variation in stage {
-                let Some(reference) = self.learn(order, variation)? else {
-                    is_complete &= *variation != Variation::Plain;
-                    continue;
-                };
-                candidates.push(Nearest {
-                    order: order.clone(),
-                    reference,
-                    differences: Vec::new(),
-                });
-                for Nearest { reference, differences, .. } in &mut candidates {
-                    *differences = compare(&self.masks, &trial.state, &reference.state);
-                    differences.splice(0..0, self.compare_statuses(trial, reference));
-                }
-                if let Some(index) = candidates.iter().position(|it| it.differences.is_empty()) {
-                    return Ok(Some(candidates.swap_remove(index)));
-                }
+            if let Some(index) = candidates.iter().position(|own| own.differences.is_empty()) {
+                return Ok(Some(candidates.swap_remove(index)));
             }
         }
-        let distance = |it: &Nearest| {
-            (
-                it.differences[0].read.is_empty(),
-                !has_same_classes(trial, &it.reference),
-                it.differences.len(),
-            )
+        let distance = |Nearest { reference, differences, .. }: &Nearest| {
+            (differences[0].is_status(), !trial.has_same_classes(reference), differences.len())
         };
         Ok(if is_complete { candidates.into_iter().min_by_key(distance) } else { None })
     }
 
-    fn decide(&mut self, trial: &Trial, mut verdict: Verdict) -> Result<Verdict, PlanError> {
-        let schedule = self.experiment.schedule.clone();
-        if schedule == Schedule::Rejection && trial.replies[&0].class != Class::Rejected {
-            verdict.comparison.vacuous = Some("the first request was not rejected".to_string());
-            return Ok(verdict);
+    /// Repeats the experiment with a wait of `checks.recovers_within` before its reads. All later
+    /// references wait as long.
+    fn repeat_with_late_reads(&mut self) -> Result<Option<Arc<Trial>>, PlanError> {
+        // The baseline has the ids of what the request deletes.
+        self.learn(&[], &Variation::Twice)?;
+        self.experiment.reads_late = true;
+        run_control(&self.experiment.to_plan(self.plan), self.run)
+    }
+
+    fn decide(
+        &mut self,
+        kind: &dyn Kind,
+        trial: &Trial,
+        verdict: &mut Verdict,
+    ) -> Result<(), PlanError> {
+        if let Some(reason) = kind.find_vacuity(trial) {
+            verdict.comparison.vacuous = Some(reason.to_string());
+            return Ok(());
         }
-        let (mut nearest, mut late) = (self.find_nearest(trial)?, None);
-        if self.experiment.reconnects
-            && nearest.as_ref().is_some_and(|it| !it.differences.is_empty())
-        {
-            // The baseline has the ids of what the request deletes.
-            self.learn(&[], &Variation::Twice)?;
-            self.experiment.reads_late = true;
-            late = self.cache.run(self.experiment.to_plan(self.plan), self.run)?;
-            nearest = late.as_ref().map(|it| self.find_nearest(it)).transpose()?.flatten();
+        let (mut nearest, mut late) = (self.find_nearest(kind, trial)?, None);
+        let differs = nearest.as_ref().is_some_and(|nearest| !nearest.differences.is_empty());
+        if differs && self.experiment.reconnects {
+            late = self.repeat_with_late_reads()?;
+            nearest = match &late {
+                Some(late) => self.find_nearest(kind, late)?,
+                None => None,
+            };
         }
         let Some(mut nearest) = nearest else {
             let name = self.experiment.name();
             verdict.undecided = Some(format!("a program failed in a reference run of `{name}`"));
-            return Ok(verdict);
+            return Ok(());
         };
         if nearest.differences.is_empty() {
-            verdict.comparison.excused = self.list_excused(trial, &nearest.reference)?;
-            verdict.comparison.vacuous =
-                self.find_vacuity(trial, &nearest.reference)?.map(String::from);
-            return Ok(Verdict { is_effective: verdict.comparison.vacuous.is_none(), ..verdict });
+            verdict.comparison.excused = kind.list_excused(self, trial, &nearest.reference)?;
+            let vacuity = self.find_vacuity(kind, trial, &nearest.reference)?;
+            verdict.comparison.vacuous = vacuity.map(String::from);
+            verdict.is_effective = vacuity.is_none();
+            return Ok(());
         }
-        let reason = match (schedule, &late) {
-            (Schedule::Fault { repeats, .. }, Some(late)) => {
-                self.classify_loss(late, repeats, &mut nearest)?
-            }
-            (Schedule::Rejection, _) => Waiver::RejectedEffect.name(),
-            _ => "no-serial-order",
-        };
+        let reason = kind.classify(self, late.as_deref().unwrap_or(trial), &mut nearest)?;
         let Nearest { order, mut differences, .. } = nearest;
         if late.is_some() {
-            let read = trial.state.values().find(|it| it.request == differences[0].read);
-            differences[0].event = read.and_then(|it| it.event);
+            // A witness must be an event of this run.
+            let read = trial.state.values().find(|read| read.request == differences[0].read);
+            differences[0].event = read.and_then(|read| read.event);
         }
+        let mut sentence = describe(trial, &order, &differences[0]);
+        sentence.extend(kind.describe(&self.experiment, trial).map(|text| format!(" {text}")));
         verdict.comparison.sides = ["this run".to_string(), describe_order(&order)];
-        let mut verdict = verdict.fail(
-            reason,
-            describe(&self.experiment, trial, &order, &differences[0]),
-            &differences,
-        );
-        if let Some(failure) = &mut verdict.failure {
-            failure.witnesses.extend(trial.replies.values().filter_map(|it| it.event));
-            failure.witnesses.sort();
-        }
-        Ok(verdict)
+        let failure = verdict.fail(reason, sentence, &differences);
+        failure.witnesses.extend(trial.replies.values().filter_map(|reply| reply.event));
+        failure.witnesses.sort();
+        Ok(())
     }
 
-    /// Returns the reason code for the differences after a fault, and keeps those that justify it.
-    fn classify_loss(
-        &self,
-        trial: &Trial,
-        repeats: bool,
-        nearest: &mut Nearest,
-    ) -> Result<&'static str, PlanError> {
-        let (reply, operation) = (&trial.replies[&0], &self.experiment.requests[0].operation);
-        if !reply.is_success() || reply.status == ACCEPTED && !repeats {
-            return Ok(Waiver::PartialEffect.name());
-        }
-        let [own, other] = [trial, &nearest.reference]
-            .map(|it| resource::select(&self.config, &self.masks, operation, it));
-        let mut relevant =
-            if repeats { nearest.differences.clone() } else { compare(&self.masks, &own, &other) };
-        let changed = self.list_changed(&nearest.reference)?;
-        relevant.retain(|it| changed.contains(it.split_field().0));
-        let is_relevant = |it: &Difference| {
-            relevant
-                .iter()
-                .any(|own| own.field.starts_with(&it.field) || it.field.starts_with(&own.field))
-        };
-        if !nearest.differences.iter().any(is_relevant) {
-            return Ok(Waiver::PartialEffect.name());
-        }
-        nearest.differences.retain(is_relevant);
-        Ok(if repeats { "not-idempotent" } else { "write-lost" })
-    }
-
-    fn list_excused(&self, trial: &Trial, nearest: &Trial) -> Result<Vec<String>, PlanError> {
-        let is_race =
-            matches!(self.experiment.schedule, Schedule::Simultaneous | Schedule::Hold(_));
-        if !is_race || has_same_classes(trial, nearest) {
-            return Ok(Vec::new());
-        }
-        let (mut orders, mut all) = (Vec::new(), Vec::new());
-        for order in [[0, 1], [1, 0]] {
-            orders.extend(self.reference(&order, &Variation::Plain)?);
-        }
-        let has_only_successes = |it: &Trial| it.replies.values().all(|it| it.is_success());
-        if has_only_successes(trial) && !orders.iter().any(|it| has_only_successes(it)) {
-            all.push("two successes, where each order has one".to_string());
-        }
-        for (client, reply) in trial.replies.iter().filter(|it| it.1.class == Class::Unknown) {
-            if orders.iter().all(|it| it.replies[client].class != Class::Unknown) {
-                all.push(format!("{}, only under concurrency", reply.describe_status()));
-            }
-        }
-        Ok(all)
-    }
-
+    /// Returns why a trial that equals `nearest` could not have failed.
     fn find_vacuity(
         &self,
+        kind: &dyn Kind,
         trial: &Trial,
         nearest: &Trial,
     ) -> Result<Option<&'static str>, PlanError> {
-        let schedule = &self.experiment.schedule;
-        if matches!(schedule, Schedule::Hold(_) | Schedule::Fault { .. }) && trial.reached.is_none()
-        {
+        if kind.point().is_some() && trial.reached.is_none() {
             return Ok(Some("the request ended before the point"));
         }
-        let whole = if self.experiment.reconnects {
+        // A fault may make its request fail, so what counts is the request without the fault.
+        let undisturbed = if self.experiment.reconnects {
             self.reference(&[0], &Variation::Plain)?
         } else {
             None
         };
-        if !whole.as_deref().unwrap_or(trial).replies.values().any(|it| it.is_success()) {
+        if !undisturbed.as_deref().unwrap_or(trial).replies.values().any(Reply::is_success) {
             return Ok(Some("no request succeeded"));
         }
-        let changed = self.list_changed(whole.as_deref().unwrap_or(nearest))?;
+        let changed = self.list_changed(undisturbed.as_deref().unwrap_or(nearest))?;
         Ok(changed.is_empty().then_some("no read depends on the requests"))
     }
 }

@@ -3,36 +3,49 @@
 //!
 //! [`Search`] lists the experiments of a scenario. [`run_script`] performs one inside a run, and
 //! returns a [`Trial`]. [`judge`] compares that with references, which are trials of other runs.
+//! Each file of `kinds` says how one kind of experiment takes part in those three steps. With the
+//! feature `api`, the module `derive` finds the operations for all this in API descriptions.
 
 #![allow(missing_docs, reason = "the items are public only for the other crates of squall")]
 
-mod calls;
+mod caller;
+mod control_plans;
+#[cfg(feature = "api")]
+pub mod derive;
 mod differences;
 mod experiment;
 mod judge;
+mod kinds;
 mod masks;
 mod operations;
+mod pairing;
+mod planning;
 mod references;
 mod replicas;
 mod requests;
 mod resource;
-mod schedules;
 mod script;
 mod search;
+mod summary;
+mod survey;
 mod system;
 #[cfg(test)]
 mod tests;
 pub mod traffic;
 mod trial;
+mod variants;
 mod verdict;
 
+pub use control_plans::{REPLACED_SETTINGS, without_faults};
 pub use experiment::{Experiment, Point};
 pub use judge::judge;
 pub use masks::Masks;
 pub use references::Runner;
 pub use replicas::learn_replica_fields;
 pub use script::{Task, run_script};
-pub use search::{REPLACED_SETTINGS, Search, Summary, vary};
-pub use system::{Call, CallRecord, Step, System, Watch};
+pub use search::Search;
+pub use summary::{Count, Summary};
+pub use system::{Action, Call, CallRecord, Client, NO_SESSION, Step, System, Watch};
 pub use trial::{Class, Reply, Trial};
-pub use verdict::{Failure, Verdict};
+pub use variants::vary;
+pub use verdict::{Failure, Reason, Verdict};

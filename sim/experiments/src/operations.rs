@@ -1,4 +1,4 @@
-//! Classifies a scenario's operations, and finds the setup that each one needs.
+//! Classifies a scenario's operations.
 
 use squall_config::programs::{Argument, Config, Declaration};
 
@@ -38,48 +38,11 @@ pub(crate) fn count_choices(operation: &Declaration) -> usize {
     operation.args.values().map(count).max().unwrap_or(1)
 }
 
-/// Returns which call of its source an argument uses. Arguments with the same pointer, such as the
-/// two accounts of a transfer, use different calls.
-pub(crate) fn instance_of(operation: &Declaration, name: &str) -> usize {
-    let earlier = operation.args.iter().take_while(|it| it.0 != name);
-    earlier.filter(|it| *it.1 == operation.args[name]).count()
-}
-
-/// Returns the calls that create the data for `names`, in order.
-pub(crate) fn list_setup(config: &Config, names: &[&str]) -> Vec<String> {
-    fn add<'a>(
-        config: &'a Config,
-        name: &'a str,
-        users: &mut Vec<&'a str>,
-        setup: &mut Vec<String>,
-    ) {
-        users.push(name);
-        let operation = &config.operations[name];
-        for (argument, kind) in &operation.args {
-            if let Some((source, _)) = kind.source()
-                && !users.contains(&source)
-                && !config.is_session_step(source)
-                && setup.iter().filter(|it| *it == source).count()
-                    <= instance_of(operation, argument)
-            {
-                add(config, source, users, setup);
-                setup.push(source.to_string());
-            }
-        }
-        users.pop();
-    }
-    let mut setup = Vec::new();
-    for name in names {
-        add(config, name, &mut Vec::new(), &mut setup);
-    }
-    setup
-}
-
 /// Returns the operations whose resources `name` addresses: its sources without their ancestors.
 pub(crate) fn list_targets<'a>(config: &'a Config, name: &str) -> Vec<&'a str> {
     let sources = config.operations[name].sources().filter(|it| !config.is_session_step(it));
     let mut sources = Vec::from_iter(sources);
-    let ancestors = list_setup(config, &sources);
+    let ancestors = config.list_setup(&sources);
     sources.retain(|source| !ancestors.iter().any(|it| it == source));
     sources
 }

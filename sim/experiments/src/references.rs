@@ -1,64 +1,73 @@
-//! Runs the references of experiments, and shares them between the runs of a search.
+//! The references of an experiment: runs that send its requests one at a time.
 
-use crate::Trial;
-use squall_engine::digest::FixedHasher;
+use crate::caller::PAUSE;
+use crate::kinds::Schedule;
+use crate::script::{HOLD, Performance, ScriptCaller};
+use crate::{Call, Experiment, Trial};
+use serde::{Deserialize, Serialize};
 use squall_engine::plan::Plan;
-use squall_engine::subject::{PlanError, PlanKey, ProgramPlan};
-use std::collections::BTreeMap;
-use std::hash::Hasher;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use squall_engine::subject::PlanError;
+use std::sync::Arc;
 
-/// A cache is cleared when the JSON of its responses exceeds this many bytes.
-const SIZE_MAX: usize = 64 << 20;
+/// Added to the seed of a reseeded reference. It exceeds the number of seeds that share a boot.
+const SEED_STEP: u64 = 1_024;
+/// Added to the clocks of a reseeded reference: a day, an hour, a minute and a second, in ns.
+const CLOCK_STEP: i64 = 90_061_000_000_000;
 
-/// Runs a plan. The result is `None` if the run has ended before its script did.
-pub type Runner<'a> = &'a dyn Fn(&Plan) -> Result<Option<Trial>, PlanError>;
+/// Runs a plan as a control. The result is `None` if the run has ended before its script did. The
+/// judge asks for the same plans again and again, so a runner should cache its results.
+pub type Runner<'a> = &'a dyn Fn(&Plan) -> Result<Option<Arc<Trial>>, PlanError>;
 
-type Entries = BTreeMap<u64, Option<Arc<Trial>>>;
-
-/// Trials by the hash of their plan, and their total size. No result depends on the cache.
-#[derive(Default)]
-pub(crate) struct Cache(Mutex<(Entries, usize)>);
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+/// How a reference differs from the others of its order.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Variation {
+    Plain,
+    /// A pause precedes the requests, which changes timestamps.
+    Later,
+    /// The experiment is repeated with new data, which changes sequential ids.
+    Twice,
+    /// This node is killed before the setup, which changes terms and instance ids.
+    Restarted(String),
+    /// A pause separates the requests, in which workers can finish.
+    Paused,
+    /// The boot has another seed and date, which changes random values.
+    Reseeded,
+    /// Every replica is read.
+    Replicas,
 }
 
-impl Cache {
-    /// Returns the cache of the process. It lasts only while it is in use, because programs may
-    /// be rebuilt between two searches.
-    pub(crate) fn shared() -> Arc<Cache> {
-        static SHARED: Mutex<Weak<Cache>> = Mutex::new(Weak::new());
-        let mut shared = lock(&SHARED);
-        let cache = shared.upgrade().unwrap_or_default();
-        *shared = Arc::downgrade(&cache);
-        cache
+impl Variation {
+    /// Returns the plan of the reference that sends the requests of the clients in `order`.
+    pub(crate) fn to_plan(&self, experiment: &Experiment, order: &[u32], base: &Plan) -> Plan {
+        let find = |client: &u32| experiment.requests.iter().find(|own| own.client == *client);
+        let requests = order.iter().filter_map(find).cloned().collect();
+        let schedule = Schedule::Reference(self.clone());
+        let mut plan = Experiment { requests, schedule, ..experiment.clone() }.to_plan(base);
+        if *self == Variation::Reseeded {
+            plan.seed = plan.seed.wrapping_add(SEED_STEP);
+            plan.clocks.offset.low += CLOCK_STEP;
+            plan.clocks.offset.high += CLOCK_STEP;
+        }
+        plan
     }
 
-    /// Returns the trial of a plan, unless the run or its setup has failed.
-    pub(crate) fn run(
-        &self,
-        mut plan: Plan,
-        run: Runner<'_>,
-    ) -> Result<Option<Arc<Trial>>, PlanError> {
-        ProgramPlan(&mut plan).remove(&[PlanKey::Strace]);
-        if let Some(config) = plan.config.as_object_mut() {
-            config.remove("keep");
+    pub(crate) fn perform(&self, caller: &mut ScriptCaller<'_>, calls: &[Call]) -> Performance {
+        if *self == Variation::Later {
+            caller.wait(PAUSE);
         }
-        let mut hasher = FixedHasher::new();
-        hasher.write(serde_json::json!(plan).to_string().as_bytes());
-        if let Some(trial) = lock(&self.0).0.get(&hasher.finish()) {
-            return Ok(trial.clone());
+        let mut replies = Vec::new();
+        for call in calls {
+            if *self == Variation::Paused && !replies.is_empty() {
+                caller.wait(HOLD);
+            }
+            replies.push(caller.send(call));
         }
-        let trial = run(&plan)?.filter(|it| it.setup_error.is_none()).map(Arc::new);
-        let states = trial.iter().flat_map(|it| it.other_states.iter().chain([&it.state]));
-        let size: usize = states.flatten().map(|it| it.1.body.to_string().len()).sum();
-        let (entries, total) = &mut *lock(&self.0);
-        *total += size;
-        if *total > SIZE_MAX {
-            (*entries, *total) = (Entries::new(), size);
-        }
-        entries.insert(hasher.finish(), trial.clone());
-        Ok(trial)
+        Performance { replies, reached: None, steps: caller.system.take_steps() }
     }
+}
+
+/// Returns the trial of a plan, unless the run or its setup has failed.
+pub(crate) fn run_control(plan: &Plan, run: Runner<'_>) -> Result<Option<Arc<Trial>>, PlanError> {
+    Ok(run(plan)?.filter(|trial| trial.setup_error.is_none()))
 }

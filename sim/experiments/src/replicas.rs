@@ -1,13 +1,13 @@
 //! `compare.replicas`: sends the same reads to each replica, until they agree.
 
-use crate::calls::{Caller, PAUSE};
-use crate::experiment::{Schedule, Variation};
+use crate::caller::PAUSE;
+use crate::control_plans::without_load;
+use crate::kinds::Schedule;
 use crate::masks::Relation;
-use crate::operations::list_setup;
-use crate::references::Cache;
-use crate::search::to_base_plan;
+use crate::references::{Variation, run_control};
+use crate::script::ScriptCaller;
 use crate::trial::State;
-use crate::{Call, Class, Experiment, Masks, Runner, Verdict, differences};
+use crate::{Call, Class, Experiment, Masks, Reason, Runner, Verdict, differences};
 use squall_config::programs::Config;
 use squall_engine::plan::Plan;
 use squall_engine::subject::PlanError;
@@ -19,18 +19,10 @@ pub fn learn_replica_fields(plan: &Plan, run: Runner<'_>) -> Result<Option<Masks
     let Some(config) = Config::of_plan(plan).filter(|it| !it.compare.replicas.is_empty()) else {
         return Ok(None);
     };
-    let experiment = Experiment {
-        setup: list_setup(
-            &config,
-            &Vec::from_iter(config.compare.replicas.iter().map(String::as_str)),
-        ),
-        requests: Vec::new(),
-        schedule: Schedule::Reference(Variation::Replicas),
-        reads: Vec::new(),
-        reconnects: false,
-        reads_late: false,
-    };
-    let trial = Cache::shared().run(experiment.to_plan(&to_base_plan(plan)), run)?;
+    let reads = Vec::from_iter(config.compare.replicas.iter().map(String::as_str));
+    let schedule = Schedule::Reference(Variation::Replicas);
+    let experiment = Experiment::new(config.list_setup(&reads), Vec::new(), schedule, Vec::new());
+    let trial = run_control(&experiment.to_plan(&without_load(plan)), run)?;
     let mut masks = Masks::new(&config.compare.ignore);
     for pair in trial.iter().flat_map(|it| it.other_states.windows(2)) {
         masks.learn(Relation::Replica, &pair[0], &pair[1]);
@@ -38,13 +30,13 @@ pub fn learn_replica_fields(plan: &Plan, run: Runner<'_>) -> Result<Option<Masks
     Ok(trial.map(|_| masks))
 }
 
-fn read(caller: &mut Caller<'_>, name: &str, replica: usize) -> State {
+fn read(caller: &mut ScriptCaller<'_>, name: &str, replica: usize) -> State {
     let calls = caller.list_calls(name).into_iter();
     calls.map(|(key, call)| (key, caller.send(&Call { replica, ..call }))).collect()
 }
 
 /// Returns a state for each read and replica. Pauses make the fields with a time differ.
-pub(crate) fn read_all(caller: &mut Caller<'_>) -> Vec<State> {
+pub(crate) fn read_all(caller: &mut ScriptCaller<'_>) -> Vec<State> {
     let (config, mut states) = (caller.config, Vec::new());
     for name in &config.compare.replicas {
         for (replica, _) in caller.system.replicas(config.server_kind(name)) {
@@ -55,7 +47,7 @@ pub(crate) fn read_all(caller: &mut Caller<'_>) -> Vec<State> {
     states
 }
 
-pub(crate) fn compare(caller: &mut Caller<'_>, masks: &Masks, limit: Span) -> Verdict {
+pub(crate) fn compare(caller: &mut ScriptCaller<'_>, masks: &Masks, limit: Span) -> Verdict {
     let (deadline, mut pause) = (caller.system.now() + limit, PAUSE);
     loop {
         let is_last = caller.system.now() >= deadline || !caller.system.can_continue();
@@ -68,7 +60,7 @@ pub(crate) fn compare(caller: &mut Caller<'_>, masks: &Masks, limit: Span) -> Ve
     }
 }
 
-fn compare_once(caller: &mut Caller<'_>, masks: &Masks, limit: Span) -> Verdict {
+fn compare_once(caller: &mut ScriptCaller<'_>, masks: &Masks, limit: Span) -> Verdict {
     let (config, mut verdict) =
         (caller.config, Verdict { masked: masks.list(), ..Verdict::default() });
     for name in &config.compare.replicas {
@@ -79,15 +71,16 @@ fn compare_once(caller: &mut Caller<'_>, masks: &Masks, limit: Span) -> Verdict 
             let found = differences::compare(masks, &read(caller, name, *index), &expected);
             verdict.is_effective |=
                 !masks.is_skipped(name) && expected.values().any(|it| it.class != Class::Unknown);
-            if let Some(it) = found.first() {
+            if let Some(difference) = found.first() {
                 let sentence = format!(
                     "on {other}, {}, but {first} has {}; that lasts beyond \
                      `checks.recovers_within`, which is {limit}",
-                    it.describe(),
-                    it.expected
+                    difference.describe(),
+                    difference.expected
                 );
                 verdict.comparison.sides = [other.clone(), first.clone()];
-                return verdict.fail("replicas-differ", sentence, &found);
+                verdict.fail(Reason::Violation("replicas-differ"), sentence, &found);
+                return verdict;
             }
         }
     }

@@ -1,17 +1,19 @@
 //! Performs an experiment: the setup, the requests on their schedule, the wait and the reads.
 
-use crate::calls::{Caller, PAUSE, SESSION};
-use crate::experiment::{Request, Schedule, Variation};
+use crate::caller::{Caller, SESSION};
+use crate::experiment::Request;
+use crate::kinds::{Role, Schedule};
 use crate::operations::{is_read, list_targets};
+use crate::references::Variation;
 use crate::trial::{Key, State};
-use crate::{Call, Class, Experiment, Masks, Point, Reply, System, Trial, Watch, replicas};
+use crate::{Action, Call, Experiment, Masks, Point, Reply, Step, System, Trial, Watch, replicas};
 use squall_config::programs::Config;
 use squall_engine::ids::Time;
 use squall_engine::units::Span;
 
 const DEFAULT_WAIT: Span = Span::secs(3);
 /// The longest hold. It must be shorter than ordinary leases and lock timeouts.
-const HOLD: Span = Span::millis(250);
+pub(crate) const HOLD: Span = Span::millis(250);
 /// How often a call is repeated after a fault, which may have left dead connections in a pool.
 const RETRIES: u32 = 3;
 /// Bounds the wait for a node to be ready. The node's own limit normally ends the run first.
@@ -30,14 +32,58 @@ pub struct Task {
     pub recovers_within: Span,
 }
 
+/// What has happened while the requests of an experiment ran.
+pub(crate) struct Performance {
+    /// The reply to each call.
+    pub(crate) replies: Vec<Reply>,
+    /// The node at which the experiment's point was reached.
+    pub(crate) reached: Option<String>,
+    pub(crate) steps: Vec<Step>,
+}
+
+pub(crate) type ScriptCaller<'a> = Caller<'a, dyn System + 'a>;
+
+impl ScriptCaller<'_> {
+    /// Sends calls one at a time, and records their steps.
+    pub(crate) fn send_in_turn(&mut self, calls: &[Call], watch: Watch) -> Performance {
+        self.system.watch(watch);
+        let replies = calls.iter().map(|call| self.send(call)).collect();
+        Performance { replies, reached: None, steps: self.system.take_steps() }
+    }
+
+    /// Sends a call, and runs until it ends or reaches the watched point. Returns the node at that
+    /// point.
+    pub(crate) fn send_until(&mut self, call: &Call, watch: Watch) -> Option<String> {
+        let (system, point) = (&mut *self.system, watch.point.clone());
+        system.watch(watch);
+        system.send(call);
+        while system.is_busy(call.client) && system.reached().is_none() && system.step(Time::MAX) {}
+        let node = match point {
+            Some(Point::Reply { node }) => Some(node),
+            Some(Point::Call(_) | Point::File { .. }) | None => system.reached(),
+        };
+        if node.is_none() {
+            system.apply(Action::Release);
+        }
+        node
+    }
+
+    /// Waits until all nodes are ready after a fault. Later calls are retried after server errors.
+    pub(crate) fn recover(&mut self) {
+        self.wait_while(START_MAX, &|system| system.is_starting());
+        self.retries = RETRIES;
+    }
+}
+
 pub fn run_script(task: &Task, system: &mut dyn System) -> Trial {
-    let (config, keys, records) = (&task.config, task.keys, system.workload_calls());
-    let mut caller =
-        Caller { system, config, records, keys, retries: 0, arguments: Default::default() };
+    let records = system.workload_calls();
+    let mut caller: ScriptCaller<'_> = Caller::new(system, &task.config);
+    caller.records = records;
+    caller.keys = task.keys;
     let mut trial = Trial::default();
     if let Some(experiment) = &task.experiment {
         let extra = if experiment.reads_late { task.recovers_within } else { Span::ZERO };
-        let wait = config.compare.wait.unwrap_or(DEFAULT_WAIT) + extra;
+        let wait = task.config.compare.wait.unwrap_or(DEFAULT_WAIT) + extra;
         trial.setup_error = Script { caller: &mut caller, experiment, wait }.run(&mut trial).err();
     }
     if let Some(masks) = &task.replica_fields {
@@ -47,79 +93,60 @@ pub fn run_script(task: &Task, system: &mut dyn System) -> Trial {
 }
 
 struct Script<'a, 'c> {
-    caller: &'a mut Caller<'c>,
+    caller: &'a mut ScriptCaller<'c>,
     experiment: &'a Experiment,
     wait: Span,
 }
 
+fn describe_failure(reply: &Reply) -> String {
+    format!("`{}` got {}", reply.request, reply.describe_status())
+}
+
 impl Script<'_, '_> {
     fn run(&mut self, trial: &mut Trial) -> Result<(), String> {
-        let schedule = &self.experiment.schedule;
-        if let Schedule::Reference(Variation::Restarted(node)) = schedule {
-            self.caller.system.restart(node);
-            self.recover();
+        let Schedule::Reference(variation) = &self.experiment.schedule else {
+            return self.run_round(trial);
+        };
+        if let Variation::Restarted(node) = variation {
+            self.caller.system.apply(Action::Restart(node));
+            self.caller.recover();
         }
         self.run_round(trial)?;
-        match schedule {
-            Schedule::Reference(Variation::Twice) => {
-                let mut second = Trial::default();
-                self.caller.keys += 1;
-                self.run_round(&mut second)?;
-                trial.other_states.push(second.state);
-            }
-            Schedule::Reference(Variation::Replicas) => {
-                self.caller.wait(self.wait);
-                trial.other_states = replicas::read_all(self.caller);
-            }
-            _ => {}
+        if *variation == Variation::Twice {
+            let mut second = Trial::default();
+            self.caller.keys += 1;
+            self.run_round(&mut second)?;
+            trial.other_states.push(second.state);
+        } else if *variation == Variation::Replicas {
+            self.caller.wait(self.wait);
+            trial.other_states = replicas::read_all(self.caller);
         }
         Ok(())
     }
 
     fn run_round(&mut self, trial: &mut Trial) -> Result<(), String> {
-        let (config, first) =
-            (self.caller.config, u64::from(self.caller.keys) * REPETITION_NUMBERS);
-        let describe = |it: &Reply| format!("`{}` got {}", it.request, it.describe_status());
-        self.caller.log_in(SESSION).map_err(|it| describe(&it))?;
-        for (number, name) in (first..).zip(&self.experiment.setup) {
-            let call = self.caller.fill(self.caller.new_call(name, number), 0)?;
-            let reply = self.caller.send(&call);
-            if !reply.is_success() {
-                return Err(describe(&reply));
-            }
-            self.caller.record(call, &reply, format!("setup {number}"));
-        }
+        let first_number = u64::from(self.caller.keys) * REPETITION_NUMBERS;
+        self.set_up(first_number)?;
         let mut calls = Vec::new();
-        for Request { operation, client, replica, values, args, body, .. } in
-            self.experiment.requests.clone()
-        {
-            let call =
-                self.caller.new_call(&operation, first + REQUEST_NUMBERS + u64::from(values));
+        for request in self.experiment.requests.clone() {
+            let Request { operation, client, replica, values, args, body, .. } = request;
+            let number = first_number + REQUEST_NUMBERS + u64::from(values);
+            let call = self.caller.new_call(&operation, number);
             calls.push(self.caller.fill(Call { client, replica, args, body, ..call }, 0)?);
         }
         self.caller.retries = 0;
-        let replies = self.send_requests(&calls, trial);
-        for (call, reply) in calls.into_iter().zip(replies) {
-            let (label, name) =
-                (format!("request {}", first + u64::from(call.client)), &call.operation);
-            if trial.addressed.is_empty() {
-                let (targets, records) = (list_targets(config, name), &self.caller.records);
-                let used = call.ancestors.iter().map(|it| &records[*it]);
-                let used = used.filter(|it| targets.contains(&it.call.operation.as_str()));
-                trial.addressed = used.map(|it| it.label.clone()).chain([label.clone()]).collect();
+        let performance = match self.experiment.schedule.role() {
+            Role::Survey => {
+                self.caller.send_in_turn(&calls, Watch { lists_files: true, ..Watch::default() })
             }
-            // Without an HTTP status, only its result says whether a conditional write applied.
-            if reply.is_success()
-                && reply.status == 0
-                && !self.experiment.reconnects
-                && !is_read(config, name)
-            {
-                let key =
-                    Key { operation: name.clone(), resource: label.clone(), ..Key::default() };
-                trial.state.insert(key, reply.clone());
-            }
-            trial.replies.insert(call.client, reply.clone());
-            self.caller.record(call, &reply, label);
+            Role::Reference(variation) => variation.perform(self.caller, &calls),
+            Role::Experiment(kind) => kind.perform(self.caller, &calls),
+        };
+        trial.reached = performance.reached;
+        trial.steps = performance.steps;
+        for (call, reply) in calls.into_iter().zip(performance.replies) {
+            let label = format!("request {}", first_number + u64::from(call.client));
+            self.record_request(call, reply, label, trial);
         }
         if !self.experiment.reads.is_empty() {
             self.observe(&mut trial.state);
@@ -127,82 +154,46 @@ impl Script<'_, '_> {
         Ok(())
     }
 
-    fn send_requests(&mut self, calls: &[Call], trial: &mut Trial) -> Vec<Reply> {
-        let (schedule, mut replies) = (&self.experiment.schedule, Vec::new());
-        match schedule {
-            Schedule::Simultaneous => {
-                self.caller.system.watch(Watch::default());
-                calls.iter().for_each(|call| self.caller.system.send(call));
-                replies.extend(calls.iter().map(|call| self.caller.finish(call.client)));
+    fn set_up(&mut self, first_number: u64) -> Result<(), String> {
+        self.caller.log_in(SESSION).map_err(|reply| describe_failure(&reply))?;
+        for (number, name) in (first_number..).zip(&self.experiment.setup) {
+            let call = self.caller.fill(self.caller.new_call(name, number), 0)?;
+            let reply = self.caller.send(&call);
+            if !reply.is_success() {
+                return Err(describe_failure(&reply));
             }
-            Schedule::Hold(point) => {
-                trial.reached = self.send_until(&calls[0], point, true);
-                self.caller.system.send(&calls[1]);
-                self.caller.wait_while(HOLD, &|system| system.is_busy(calls[1].client));
-                self.caller.system.release();
-                replies.extend(calls.iter().map(|call| self.caller.finish(call.client)));
-            }
-            Schedule::Fault { at, cuts, repeats } => {
-                trial.reached = self.send_until(&calls[0], at, false);
-                match &trial.reached {
-                    Some(_) if *cuts => self.caller.system.cut(),
-                    Some(node) => self.caller.system.restart(node),
-                    None => {}
-                }
-                let reply = self.caller.finish(calls[0].client);
-                trial.steps = self.caller.system.take_steps();
-                return vec![if *repeats { self.repeat(&calls[0], reply) } else { reply }];
-            }
-            Schedule::Survey | Schedule::Rejection => {
-                let lists_files = *schedule == Schedule::Survey;
-                self.caller.system.watch(Watch { lists_files, ..Watch::default() });
-                replies.extend(calls.iter().map(|call| self.caller.send(call)));
-            }
-            Schedule::Reference(variation) => {
-                if *variation == Variation::Later {
-                    self.caller.wait(PAUSE);
-                }
-                for call in calls {
-                    if *variation == Variation::Paused && !replies.is_empty() {
-                        self.caller.wait(HOLD);
-                    }
-                    replies.push(self.caller.send(call));
-                }
-            }
+            self.caller.record(call, &reply, format!("setup {number}"));
         }
-        trial.steps = self.caller.system.take_steps();
-        replies
+        Ok(())
     }
 
-    /// Sends a call, and runs until it ends or reaches a point. Returns the node at that point.
-    fn send_until(&mut self, call: &Call, point: &Point, holds: bool) -> Option<String> {
-        let system = &mut *self.caller.system;
-        system.watch(Watch { point: Some(point.clone()), holds, lists_files: false });
-        system.send(call);
-        while system.is_busy(call.client) && system.reached().is_none() && system.step(Time::MAX) {}
-        let node =
-            if let Point::Reply { node } = point { Some(node.clone()) } else { system.reached() };
-        if node.is_none() {
-            system.release();
+    fn record_request(&mut self, call: Call, reply: Reply, label: String, trial: &mut Trial) {
+        let (config, operation) = (self.caller.config, &call.operation);
+        if trial.addressed.is_empty() {
+            let targets = list_targets(config, operation);
+            for record in call.ancestors.iter().map(|index| &self.caller.records[*index]) {
+                if targets.contains(&record.call.operation.as_str()) {
+                    trial.addressed.push(record.label.clone());
+                }
+            }
+            trial.addressed.push(label.clone());
         }
-        node
-    }
-
-    /// Sends a call again after a fault. Returns the reply that says the most about its effect.
-    fn repeat(&mut self, call: &Call, first: Reply) -> Reply {
-        self.recover();
-        let second = self.caller.send(call);
-        if first.is_success() || second.class == Class::Rejected { first } else { second }
-    }
-
-    fn recover(&mut self) {
-        self.caller.wait_while(START_MAX, &|system| system.is_starting());
-        self.caller.retries = RETRIES;
+        // Without an HTTP status, only its result says whether a conditional write applied.
+        if reply.is_success()
+            && reply.status == 0
+            && !self.experiment.reconnects
+            && !is_read(config, operation)
+        {
+            let (operation, resource) = (operation.clone(), label.clone());
+            trial.state.insert(Key { operation, resource, ..Key::default() }, reply.clone());
+        }
+        trial.replies.insert(call.client, reply.clone());
+        self.caller.record(call, &reply, label);
     }
 
     fn observe(&mut self, state: &mut State) {
         if self.experiment.reconnects {
-            self.recover();
+            self.caller.recover();
             self.caller.system.log_out(SESSION);
         }
         self.read(state, false);
@@ -210,11 +201,8 @@ impl Script<'_, '_> {
         for name in &config.compare.finally {
             for (key, call) in self.caller.list_calls(name) {
                 let mut reply = self.caller.send(&call);
-                self.caller.record(
-                    call,
-                    &reply,
-                    format!("{name} {} of {}", key.choice, key.resource),
-                );
+                let label = format!("{name} {} of {}", key.choice, key.resource);
+                self.caller.record(call, &reply, label);
                 if reply.status != 0 && !is_read(config, name) {
                     reply.body.take();
                 }
@@ -231,7 +219,7 @@ impl Script<'_, '_> {
         for name in &self.experiment.reads {
             let mut calls = self.caller.list_calls(name);
             // A read can have an effect, so all orders of the requests read in the same order.
-            calls.sort_by(|one, other| one.0.cmp(&other.0));
+            calls.sort_by(|(one, _), (other, _)| one.cmp(other));
             for (key, call) in calls {
                 state.insert(Key { is_final, ..key }, self.caller.send(&call));
             }

@@ -1,45 +1,57 @@
-//! The interface between a script and the run in which it takes place.
+//! The interface between this crate and the running programs.
 
 use crate::{Point, Reply};
 use serde_json::{Map, Value};
-use squall_config::programs::Argument;
+use squall_config::programs::{Argument, Config, Declaration};
 use squall_engine::ids::Time;
 
-/// A run whose workload has ended. Clients are numbered from 0, and sessions from 1.
-pub trait System {
+/// The session of a call that sends no credentials. Other sessions are numbered from 1.
+pub const NO_SESSION: u32 = 0;
+
+/// Sends operations to programs. Clients are numbered from 0.
+pub trait Client {
     fn now(&self) -> Time;
-    fn can_continue(&self) -> bool;
     /// Runs one step if one is due by `until`. Otherwise waits until then, and returns false.
     fn step(&mut self, until: Time) -> bool;
-
     /// Returns a value of an argument that is no result. `number` selects the key, or makes
     /// the value unique.
     fn draw(&self, argument: &Argument, number: u64) -> Value;
+    /// Begins a call, which follows redirects.
     fn send(&mut self, call: &Call);
-    /// Makes client 0 send the next step of a login, and returns its name.
-    fn send_login_step(&mut self, session: u32) -> Option<String>;
-    fn log_out(&mut self, session: u32);
     fn is_busy(&self, client: u32) -> bool;
     /// Returns the result of a client's latest call.
     fn reply(&self, client: u32) -> Reply;
-    fn workload_calls(&self) -> Vec<CallRecord>;
+    /// Returns the call with which a session's login continues, without its arguments.
+    fn next_login_step(&self, session: u32) -> Option<Call>;
+    fn log_out(&mut self, session: u32);
+}
 
+/// A run whose workload has ended, and in which a script can observe and disturb requests.
+pub trait System: Client {
+    fn can_continue(&self) -> bool;
+    fn workload_calls(&self) -> Vec<CallRecord>;
     /// Returns the index and the name of each node of a kind that is not down for good.
     fn replicas(&self, kind: &str) -> Vec<(usize, String)>;
     fn is_starting(&self) -> bool;
-    /// Kills a node, and starts it again after a moment.
-    fn restart(&mut self, node: &str);
 
     /// Starts to record the steps of the requests that follow.
     fn watch(&mut self, watch: Watch);
     /// Returns the node that has reached the watched point.
     fn reached(&self) -> Option<String>;
-    /// Ends a hold.
-    fn release(&mut self);
-    /// Resets the connections to the server of the watched call.
-    fn cut(&mut self);
+    fn apply(&mut self, action: Action<'_>);
     /// Stops recording, and returns the steps.
     fn take_steps(&mut self) -> Vec<Step>;
+}
+
+/// What a script does once a request has reached the watched point.
+#[derive(Clone, Copy, Debug)]
+pub enum Action<'a> {
+    /// Ends the hold, and stops waiting for the point.
+    Release,
+    /// Resets the connections to the server of the call at the point.
+    Reset,
+    /// Kills this node, and starts it again after a moment.
+    Restart(&'a str),
 }
 
 #[derive(Clone, Debug, Default)]
@@ -54,6 +66,12 @@ pub struct Watch {
 #[derive(Clone, Debug, Default)]
 pub struct Call {
     pub operation: String,
+    /// The request, if `config.operations` lacks it. Only the API trial makes such calls.
+    pub declaration: Option<Box<Declaration>>,
+    /// Whether arguments with the same pointer get the same result, and not one of a call each.
+    pub shares_results: bool,
+    /// Whether this call comes from [`Client::next_login_step`].
+    pub is_login_step: bool,
     pub client: u32,
     pub session: u32,
     pub replica: usize,
@@ -64,6 +82,12 @@ pub struct Call {
     pub number: u64,
     /// The indices of the [`CallRecord`]s that the arguments come from, and of their ancestors.
     pub ancestors: Vec<usize>,
+}
+
+impl Call {
+    pub fn declaration<'a>(&'a self, config: &'a Config) -> &'a Declaration {
+        self.declaration.as_deref().unwrap_or_else(|| &config.operations[&self.operation])
+    }
 }
 
 /// A call that has ended.
@@ -83,6 +107,8 @@ pub struct Step {
     pub point: Option<Point>,
     /// The node that gets the call, or that has the file.
     pub node: String,
+    /// The name of a file operation's syscall.
+    pub syscall: Option<String>,
     pub text: String,
     /// The last call that this step completes, if its protocol is decoded.
     pub call: Option<crate::traffic::Call>,

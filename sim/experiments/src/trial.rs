@@ -1,10 +1,15 @@
 //! What a script has observed in one run.
 
+use crate::kinds::Order;
 use crate::{Step, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use squall_config::programs::select_result;
 use squall_engine::ids::EventId;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The status of a request whose work may still be in progress.
+pub(crate) const ACCEPTED: u16 = 202;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Class {
@@ -24,7 +29,12 @@ pub struct Reply {
     pub body: Value,
     /// The result as the operation's `model` has decoded it.
     pub answer: Option<Value>,
+    /// The last path segment of `Location`.
     pub location: Option<String>,
+    /// The start of the response, or why there was none. Only the API trial has this.
+    pub summary: String,
+    /// Whether nothing listened on the server's port.
+    pub was_refused: bool,
     /// The request, such as `PATCH /items/1`.
     pub request: String,
     pub args: Map<String, Value>,
@@ -32,6 +42,17 @@ pub struct Reply {
 }
 
 impl Reply {
+    /// Returns the reply to a call that could not be sent.
+    pub(crate) fn unsent(reason: String) -> Reply {
+        Reply { summary: reason, ..Reply::default() }
+    }
+
+    /// Returns the part of the response, or the argument, that a `result` pointer selects.
+    pub(crate) fn select(&self, pointer: &str) -> Option<Value> {
+        let argument = |name: &str| self.args.get(name).cloned();
+        select_result(pointer, &self.body, self.location.as_deref(), &argument)
+    }
+
     pub(crate) fn is_success(&self) -> bool {
         self.class == Class::Succeeded
     }
@@ -83,4 +104,25 @@ pub struct Trial {
     pub(crate) addressed: Vec<String>,
     /// The result of the comparison of replicas.
     pub(crate) replicas: Verdict,
+}
+
+impl Trial {
+    /// Returns the size of the JSON of the responses to the reads, in bytes.
+    pub fn size(&self) -> usize {
+        let states = self.other_states.iter().chain([&self.state]);
+        states.flat_map(State::values).map(|reply| reply.body.to_string().len()).sum()
+    }
+
+    pub(crate) fn has_same_classes(&self, other: &Trial) -> bool {
+        let class = |reply: &Reply| reply.class;
+        self.replies.values().map(class).eq(other.replies.values().map(class))
+    }
+
+    /// Removes the orders that leave out a request which has succeeded in this trial.
+    pub(crate) fn keep_possible(&self, mut orders: Vec<Order>) -> Vec<Order> {
+        orders.retain(|order| {
+            self.replies.iter().all(|(client, reply)| order.contains(client) || !reply.is_success())
+        });
+        orders
+    }
 }

@@ -1,9 +1,9 @@
 //! The result of a comparison, and its wording.
 
-use crate::differences::{Difference, shorten};
-use crate::experiment::Schedule;
-use crate::{Experiment, Point, Step, Trial};
+use crate::differences::Difference;
+use crate::{Point, Step, Trial};
 use squall_engine::ids::EventId;
+use squall_engine::scenario::Waiver;
 use squall_engine::sim::Comparison;
 
 const DIFFERENCES_MAX: usize = 12;
@@ -21,10 +21,27 @@ pub struct Verdict {
     pub undecided: Option<String>,
 }
 
+/// What a difference from the references means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    /// The property `workload` is violated with this reason code, such as `write-lost`.
+    Violation(&'static str),
+    /// The difference may be intended. It is a violation only if `checks.deny` names the code.
+    Warning(Waiver),
+}
+
+impl Reason {
+    pub fn code(self) -> &'static str {
+        match self {
+            Reason::Violation(code) => code,
+            Reason::Warning(code) => code.name(),
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub struct Failure {
-    /// The reason code of the violation, or the code of a warning.
-    pub reason: &'static str,
+    pub reason: Reason,
     /// The field that differs, by which sweeps group failures.
     pub cause: String,
     pub sentence: String,
@@ -32,24 +49,26 @@ pub struct Failure {
 }
 
 impl Verdict {
+    /// Records that the first of `differences` is a failure, and returns that failure.
     pub(crate) fn fail(
-        mut self,
-        reason: &'static str,
+        &mut self,
+        reason: Reason,
         sentence: String,
         differences: &[Difference],
-    ) -> Verdict {
+    ) -> &mut Failure {
+        let to_row = |Difference { field, actual, expected, .. }| [field, actual, expected];
+        let shown = differences.iter().take(DIFFERENCES_MAX).cloned();
+        self.comparison.differences = shown.map(to_row).collect();
+        self.is_effective = true;
         let Difference { field, event, .. } = &differences[0];
-        let rows = differences.iter().take(DIFFERENCES_MAX).cloned();
-        self.comparison.differences = rows.map(|it| [it.field, it.actual, it.expected]).collect();
-        let failure =
-            Failure { reason, cause: field.clone(), sentence, witnesses: Vec::from_iter(*event) };
-        Verdict { failure: Some(failure), is_effective: true, ..self }
+        let witnesses = Vec::from_iter(*event);
+        self.failure.insert(Failure { reason, cause: field.clone(), sentence, witnesses })
     }
 }
 
 impl Difference {
     pub(crate) fn describe(&self) -> String {
-        match self.split_field().1 {
+        match self.pointer() {
             "" => format!("`{}` gets {}", self.read, self.actual),
             pointer => format!("`{}` has {} in `{pointer}`", self.read, self.actual),
         }
@@ -81,54 +100,23 @@ pub(crate) fn describe_order(order: &[u32]) -> String {
 
 pub(crate) fn list_steps(trial: &Trial) -> Comparison {
     let requests =
-        trial.replies.iter().map(|(client, it)| format!("{}: {}", letter(*client), it.request));
-    let mut steps = Vec::from_iter(
-        trial.steps.iter().map(|it| (it.client.map(|it| it as usize), it.describe())),
-    );
-    steps.dedup_by(|one, other| one == other && one.0.is_some());
+        trial.replies.iter().map(|(client, own)| format!("{}: {}", letter(*client), own.request));
+    let to_row = |step: &Step| (step.client.map(|client| client as usize), step.describe());
+    let mut steps = Vec::from_iter(trial.steps.iter().map(to_row));
+    steps.dedup_by(|step, previous| step == previous && matches!(step, (Some(_), _)));
     steps.drain(..steps.len().saturating_sub(STEPS_MAX));
     Comparison { requests: requests.collect(), steps, ..Comparison::default() }
 }
 
-/// Describes an experiment's requests, how they were disturbed, and their first difference.
-pub(crate) fn describe(
-    experiment: &Experiment,
-    trial: &Trial,
-    order: &[u32],
-    first: &Difference,
-) -> String {
-    let replies = trial.replies.iter().map(|(client, it)| {
-        format!("{} (`{}`) got {}", letter(*client), it.request, it.describe_status())
+/// Describes a trial's requests, and its first difference from the sequential run `order`.
+pub(crate) fn describe(trial: &Trial, order: &[u32], first: &Difference) -> String {
+    let replies = trial.replies.iter().map(|(client, reply)| {
+        format!("{} (`{}`) got {}", letter(*client), reply.request, reply.describe_status())
     });
     let mut text = Vec::from_iter(replies).join(" and ");
-    if !first.read.is_empty() {
+    if !first.is_status() {
         text += &format!(", and then {}", first.describe());
     }
-    text += &format!(
-        ". The nearest sequential run, {}, has {}.",
-        describe_order(order),
-        first.expected
-    );
-    let calls = Vec::from_iter(trial.steps.iter().filter(|it| it.point.is_some()));
-    let index_of = |point| calls.iter().position(|it| it.point.as_ref() == Some(point));
-    let quote = |index: usize| format!("`{}`", shorten(&calls[index].text));
-    match (&experiment.schedule, &trial.reached) {
-        (Schedule::Simultaneous, _) => text += " Both were sent at once.",
-        (Schedule::Hold(point), Some(_)) => {
-            let place = match index_of(point).expect("a point that was reached is a step") {
-                0 => format!("before {}", quote(0)),
-                index => format!("between {} and {}", quote(index - 1), quote(index)),
-            };
-            text += &format!(" {} was held {place}.", letter(experiment.requests[0].client));
-        }
-        (Schedule::Fault { at, cuts, repeats }, Some(node)) => {
-            let fault = if *cuts { "lost its connection" } else { "was killed" };
-            let side = if matches!(at, Point::File { .. }) { "before" } else { "after" };
-            let place = index_of(at).map_or("the reply".to_string(), quote);
-            let end = if *repeats { ", and A was repeated" } else { "" };
-            text += &format!(" {node} {fault} {side} {place}{end}.");
-        }
-        _ => {}
-    }
-    text
+    let order = describe_order(order);
+    format!("{text}. The nearest sequential run, {order}, has {}.", first.expected)
 }

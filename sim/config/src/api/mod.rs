@@ -1,121 +1,117 @@
-//! Derives operations from API descriptions.
-//!
-//! `openapi` and `protobuf` read a description into endpoints. `servers` finds the service behind
-//! each, `requests` and `links` propose declarations, and `trial` keeps those that work in a
-//! running [`System`]. Names only order the proposals: the responses decide.
+//! Reads API descriptions into endpoints, from which `squall-experiments` derives operations.
 
-mod links;
-mod openapi;
+mod formats;
+pub mod openapi;
 mod protobuf;
-mod read_backs;
-mod report;
-mod requests;
 mod schema;
-mod servers;
 #[cfg(test)]
 mod tests;
-mod trial;
 
+pub use formats::Source;
 pub use protobuf::Protos;
-pub use trial::{Stop, Trial};
+pub use schema::generate_text;
 
-use crate::programs::{Argument, Declaration};
-use serde_json::{Map, Value};
+use crate::programs::Argument;
+use serde_json::Value;
 
-pub type Args = Map<String, Value>;
+/// The content type of a form.
+pub const FORM: &str = "application/x-www-form-urlencoded";
 
-/// The programs of a scenario while they run without faults.
-pub trait System {
-    /// Returns the ports on which programs listen, as `KIND:PORT`.
-    fn servers(&mut self) -> Vec<String>;
-    /// Returns true if a server has a gRPC method. The method itself does not run.
-    fn has_method(&mut self, server: &str, method: &str) -> bool;
-    /// Sends an operation that has a `server`, and follows redirects.
-    fn send(&mut self, operation: &Declaration, args: &Args, has_session: bool) -> Reply;
-    /// Ends the session, and returns the operations that begin another.
-    fn restart_session(&mut self, has_new_account: bool) -> Vec<String>;
-    /// Returns a value of an argument that is no result.
-    fn draw(&mut self, argument: &Argument) -> Value;
-    fn wait(&mut self, seconds: u64);
-    /// Describes how a program has failed, if one has.
-    fn failure(&self) -> Option<String>;
+pub enum Description {
+    Http {
+        endpoints: Vec<Endpoint>,
+        /// The prefixes that the paths may have.
+        bases: Vec<String>,
+    },
+    Grpc(Vec<Endpoint>),
 }
 
-#[derive(Clone, Debug, Default)]
-pub struct Reply {
-    /// The status, or 0 if there was no response.
-    pub status: u16,
-    pub is_success: bool,
-    /// The body, as a string unless it is JSON.
-    pub body: Value,
-    /// The last path segment of `Location`.
-    pub location: Option<String>,
-    /// The start of the response, or why there was none.
-    pub summary: String,
+impl Description {
+    pub fn endpoints(&self) -> &[Endpoint] {
+        match self {
+            Description::Http { endpoints, .. } | Description::Grpc(endpoints) => endpoints,
+        }
+    }
 }
 
 /// An operation of a description.
 #[derive(Clone, Debug, Default)]
-struct Endpoint {
-    name: String,
+pub struct Endpoint {
+    pub name: String,
     /// The HTTP method, or an empty string for gRPC.
-    method: String,
+    pub method: String,
     /// The path with its `{parameters}`, or `package.Service/Method`.
-    path: String,
-    server: String,
-    parameters: Vec<(Place, Field)>,
+    pub path: String,
+    pub server: String,
+    pub parameters: Vec<(Place, Field)>,
     /// The content type and the shape of the body.
-    body: Option<(String, Shape)>,
+    pub body: Option<(String, Shape)>,
     /// The declared links, as the name of a parameter and the value of its `result`.
-    links: Vec<(String, String)>,
+    pub links: Vec<(String, String)>,
     /// Why squall cannot send this operation.
-    problem: Option<String>,
+    pub problem: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+pub enum Place {
     Path,
     Query,
     Header,
 }
 
 #[derive(Clone, Debug)]
-struct Field {
-    name: String,
-    is_required: bool,
-    shape: Shape,
+pub struct Field {
+    pub name: String,
+    pub is_required: bool,
+    pub shape: Shape,
 }
 
 /// The structure of a valid value.
 #[derive(Clone, Debug)]
-enum Shape {
+pub enum Shape {
     Object(Vec<Field>),
     List(Vec<Shape>),
     Scalar { example: Option<Value>, generated: Argument },
 }
 
 impl Shape {
-    fn generated(generated: Argument) -> Shape {
+    pub fn generated(generated: Argument) -> Shape {
         Shape::Scalar { example: None, generated }
     }
 
     fn constant(value: impl Into<Value>) -> Shape {
         Shape::generated(Argument::Choice(vec![value.into()]))
     }
+
+    /// Returns the names of the arguments in a value that is itself named `own`.
+    pub fn names(&self, own: &str) -> Vec<String> {
+        match self {
+            Shape::Object(fields) => fields.iter().flat_map(Field::names).collect(),
+            Shape::List(items) => items.iter().flat_map(|item| item.names(own)).collect(),
+            Shape::Scalar { .. } => vec![to_name(own)],
+        }
+    }
+}
+
+impl Field {
+    /// Returns the names of the arguments in this field.
+    pub fn names(&self) -> Vec<String> {
+        self.shape.names(&self.name)
+    }
 }
 
 impl Endpoint {
-    fn is_grpc(&self) -> bool {
+    pub fn is_grpc(&self) -> bool {
         self.method.is_empty()
     }
 
-    fn line(&self) -> String {
+    pub fn line(&self) -> String {
         format!("{} {}", self.method, self.path).trim_start().to_string()
     }
 }
 
 /// Converts text to a valid name of an operation or an argument.
-fn to_name(text: &str) -> String {
+pub fn to_name(text: &str) -> String {
     let words = text.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
     let name = Vec::from_iter(words.filter(|word| !word.is_empty())).join("-");
     let is_valid = name.starts_with(|it: char| it.is_ascii_alphabetic()) && name != "brace";
@@ -123,7 +119,7 @@ fn to_name(text: &str) -> String {
 }
 
 /// Appends the lowest number, if any, with which `name` is not taken.
-fn to_unused(name: &str, is_taken: &dyn Fn(&str) -> bool) -> String {
+pub fn to_unused(name: &str, is_taken: &dyn Fn(&str) -> bool) -> String {
     let numbered = (2..u32::MAX).map(|number| format!("{name}-{number}"));
     std::iter::once(name.to_string()).chain(numbered).find(|it| !is_taken(it)).unwrap_or_default()
 }

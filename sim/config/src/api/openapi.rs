@@ -1,22 +1,15 @@
 //! Reads OpenAPI 2.0, 3.0 and 3.1. Real descriptions are rarely valid, so unknown keys are ignored.
 
-use super::requests::FORM;
 use super::schema::{Builder, entries, example_of, items, resolve};
-use super::{Endpoint, Field, Place, Shape, to_name, to_unused};
+use super::{Description, Endpoint, FORM, Field, Place, Shape, to_name, to_unused};
 use serde_json::Value;
 
 const METHODS: [&str; 8] = ["get", "post", "put", "patch", "delete", "options", "head", "trace"];
 const OPERATIONS_MAX: usize = 5_000;
 const JSON: &str = "application/json";
 
-pub(super) struct Description {
-    pub(super) endpoints: Vec<Endpoint>,
-    /// The prefixes that the paths may have.
-    pub(super) bases: Vec<String>,
-}
-
 /// Reads a description. No endpoint gets the name of one of the `earlier` ones.
-pub(super) fn read(root: &Value, earlier: &[Endpoint]) -> Result<Description, String> {
+pub fn read(root: &Value, earlier: &[Endpoint]) -> Result<Description, String> {
     let version = root.get("openapi").or(root.get("swagger")).map(Value::to_string);
     if !version.is_some_and(|it| it.trim_start_matches('"').starts_with(['2', '3'])) {
         return Err("expected OpenAPI, with `swagger: \"2.0\"` or `openapi: 3.x`".to_string());
@@ -55,7 +48,7 @@ pub(super) fn read(root: &Value, earlier: &[Endpoint]) -> Result<Description, St
         return Err("expected an operation in `paths`".to_string());
     }
     read_links(root, &operations, &mut endpoints);
-    Ok(Description { endpoints, bases: read_bases(root) })
+    Ok(Description::Http { endpoints, bases: read_bases(root) })
 }
 
 /// Accepts `:name`, `{name=pattern}` and a query, which some generators copy from the router.

@@ -45,7 +45,7 @@ impl Protos {
                 .map(|()| None)
                 .map_err(|it| it.to_string());
         }
-        let path = super::servers::locate(entry, directory)?;
+        let path = super::formats::locate(entry, directory)?;
         if entry.ends_with(".proto") {
             return self.compile(&path, &mut Vec::new()).map(Some);
         }

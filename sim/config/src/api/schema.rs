@@ -219,7 +219,7 @@ fn smallest_number(flat: &Flat<'_>, is_integer: bool) -> Value {
 }
 
 /// Returns a string of a `format`. Without one, the end of the field's name suggests it.
-pub(super) fn generate_text(name: &str, format: &str, least: u64, most: u64) -> Argument {
+pub fn generate_text(name: &str, format: &str, least: u64, most: u64) -> Argument {
     const FORMATS: [(&[&str], &str); 11] = [
         (&["email"], "{letters}@example.com"),
         (&["uri", "url"], "http://example.com/{letters}"),

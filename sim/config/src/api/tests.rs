@@ -1,52 +1,7 @@
-//! Tests the requests that descriptions give, without a server.
+//! Tests what is read from descriptions. `squall-experiments` tests the requests made from that.
 
-use super::links::{Producer, propose};
-use super::requests::{STYLES, Writer};
-use super::trial::Sample;
-use super::{Endpoint, Protos, openapi, protobuf};
-use crate::programs::{Argument, expand, plain_text};
-use crate::yaml::parse_as_json;
+use super::{Description, openapi};
 use serde_json::json;
-use std::collections::BTreeMap;
-
-/// Returns the first request for an endpoint, or why there is none.
-fn first_request(endpoint: &Endpoint) -> String {
-    let writer =
-        Writer { style: STYLES[0], fixed: &BTreeMap::new(), captured: &[], args: BTreeMap::new() };
-    let declaration = writer.write(endpoint);
-    let template = format!("{} {}", declaration.line(), declaration.body.as_deref().unwrap_or("-"));
-    let request = expand(&template, &mut |name| match &declaration.args[name] {
-        Argument::Choice(values) => plain_text(&values[0]),
-        Argument::Text(pattern) => pattern.clone(),
-        other => panic!("{other:?} is not generated"),
-    });
-    endpoint.problem.clone().unwrap_or(request)
-}
-
-#[test]
-fn bodies_come_from_examples_and_then_from_schemas() {
-    for (schema, expected) in [
-        ("{ properties: { a: { type: string }, b: {} }, example: { a: 7 } }", r#"{"a": "7"}"#),
-        ("{ properties: { a: { readOnly: true }, b: { enum: [x, y] } } }", r#"{"b": "x"}"#),
-        ("{ type: ['null', integer], exclusiveMinimum: 4, multipleOf: 2 }", "6"),
-        ("{ type: integer, maximum: 0, exclusiveMaximum: true }", "-1"),
-        ("{ anyOf: [{ type: 'null' }, { type: string, maxLength: 2 }] }", r#""ss""#),
-        ("{ items: { type: string, format: uuid }, minItems: 2 }", r#"["{uuid}", "{uuid}"]"#),
-        ("{ allOf: [$ref: '#/it', properties: { a: { const: 3 } }] }", r#"{"a": 3}"#),
-        ("{ properties: { next: { $ref: '#/it' } } }", "{}"),
-        ("{ properties: { next: { $ref: '#/it' } }, required: [next] }", "recursive or too deep"),
-        ("{ oneOf: [type: object, properties: { a: { const: 3 } }] }", r#"{"a": 3}"#),
-        ("{ $ref: '#/it' }", "refers to itself"),
-        ("{ type: array, minItems: 1000000000 }", "too large"),
-    ] {
-        let body = "{ content: { application/json: { schema: { $ref: '#/it' } } } }";
-        let text =
-            format!("openapi: 3.1.0\nit: {schema}\npaths:\n /a:\n  post:\n   requestBody: {body}");
-        let root = parse_as_json(&text, "it.yaml".as_ref()).unwrap();
-        let request = first_request(&openapi::read(&root, &[]).unwrap().endpoints[0]);
-        assert!(request.ends_with(expected), "{schema}: {request}");
-    }
-}
 
 #[test]
 fn large_description_loads_with_its_links_and_servers() {
@@ -58,44 +13,17 @@ fn large_description_loads_with_its_links_and_servers() {
         root["paths"][format!("/r{number}/:id")]["get"]["operationId"] =
             format!("get {number}").into();
     }
-    let openapi::Description { endpoints, bases } = openapi::read(&root, &[]).unwrap();
+    let Ok(Description::Http { endpoints, bases }) = openapi::read(&root, &[]) else {
+        panic!("the description is valid");
+    };
     assert_eq!((endpoints.len(), bases.join(",")), (1000, "/v2,".to_string()));
     assert_eq!((&*endpoints[1].name, &*endpoints[1].path), ("get-1000", "/r1000/{id}"));
     assert_eq!(endpoints[1].links, [("id".to_string(), "post-r1000/key".to_string())]);
 }
 
 #[test]
-fn enums_and_new_names_in_paths_are_not_linked_first() {
-    let samples = ["a", "b"].map(|name| {
-        let mut sample = Sample::default();
-        sample.reply.body = json!({ "name": name });
-        sample
-    });
-    for (method, schema, is_linked) in [
-        ("get", json!({ "type": "string" }), true),
-        ("get", json!({ "enum": ["x"] }), false),
-        ("post", json!({ "type": "string" }), false),
-        ("post", json!({ "type": "integer" }), true),
-    ] {
-        let mut root = json!({ "openapi": "3.0.0", "paths": { "/a": { "post": {} } } });
-        root["paths"]["/a/{name}"][method]["parameters"] =
-            json!([{ "in": "path", "name": "name", "schema": schema }]);
-        let (all, none) = (openapi::read(&root, &[]).unwrap().endpoints, BTreeMap::new());
-        let links = propose(&all[1], &[Producer::new(&all[0], &none, &samples)], &BTreeMap::new());
-        assert_eq!(links[0].contains_key("name"), is_linked, "{method} {schema}");
-    }
-}
-
-#[test]
-fn proto_file_needs_no_imports_for_its_options() {
+fn format_is_recognised_by_its_content() {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/src/api").as_ref();
-    let endpoints = protobuf::read("tests.proto", directory).unwrap();
-    let body = r#"{"count": 1, "size": "LARGE", "due": "2030-01-02T03:04:05Z"}"#;
-    let expected = [&format!("shop.Orders/Add {body}"), "streaming calls are not supported"];
-    assert_eq!(Vec::from_iter(endpoints.iter().map(first_request)), expected);
-    let inline = Protos::load(&["tests.proto".to_string()], directory).unwrap().to_inline();
-    let protos = Protos::load(&[inline], "".as_ref()).unwrap();
-    let bytes = protos.encode_request("shop.Orders/Add", r#"{"count": 300}"#).unwrap();
-    assert_eq!(bytes, [0x08, 0xac, 0x02]);
-    assert_eq!(protos.decode_response("shop.Orders/Add", &bytes).unwrap()["count"], 300);
+    let description = Description::read("tests-without-extension", directory, &[]).unwrap();
+    assert_eq!(description.endpoints()[0].line(), "GET /items");
 }

@@ -14,6 +14,7 @@ pub mod released;
 mod request;
 pub mod rollout;
 mod session;
+mod setup_calls;
 mod template;
 mod test_part;
 #[cfg(test)]
@@ -33,6 +34,7 @@ pub use ready::Ready;
 pub use recorded_host::{ExecRecord, RecordedHost};
 pub use request::{LOCAL_HOSTS, TypedRequest, split_url};
 pub use session::{ACCOUNT, Capture, Session};
+pub use setup_calls::SetupRules;
 pub use template::{expand, is_name, is_same_value, percent_encode, plain_text};
 pub use workload::Workload;
 

@@ -1,7 +1,7 @@
 //! A [`System`] in memory: replicas of a server, whose handlers send statements to a database.
 
 use super::services::{Data, Handler, Service};
-use crate::{Call, CallRecord, Class, Point, Reply, Step, System, Watch};
+use crate::{Action, Call, CallRecord, Class, Client, Point, Reply, Step, System, Watch};
 use serde_json::Value;
 use squall_config::programs::{Argument, Config};
 use squall_engine::ids::Time;
@@ -125,13 +125,9 @@ impl<'a> Memory<'a> {
     }
 }
 
-impl System for Memory<'_> {
+impl Client for Memory<'_> {
     fn now(&self) -> Time {
         self.data.now
-    }
-
-    fn can_continue(&self) -> bool {
-        true
     }
 
     fn step(&mut self, until: Time) -> bool {
@@ -160,7 +156,7 @@ impl System for Memory<'_> {
         self.requests.push_back(Request { call: call.clone(), handler, next: 0, deadline });
     }
 
-    fn send_login_step(&mut self, _: u32) -> Option<String> {
+    fn next_login_step(&self, _: u32) -> Option<Call> {
         None
     }
 
@@ -172,6 +168,12 @@ impl System for Memory<'_> {
 
     fn reply(&self, client: u32) -> Reply {
         self.replies[&client].clone()
+    }
+}
+
+impl System for Memory<'_> {
+    fn can_continue(&self) -> bool {
+        true
     }
 
     fn workload_calls(&self) -> Vec<CallRecord> {
@@ -186,10 +188,6 @@ impl System for Memory<'_> {
         false
     }
 
-    fn restart(&mut self, node: &str) {
-        self.kill(node);
-    }
-
     fn watch(&mut self, watch: Watch) {
         self.watch = Some(watch);
     }
@@ -198,13 +196,15 @@ impl System for Memory<'_> {
         self.reached.clone()
     }
 
-    fn release(&mut self) {
-        self.requests.extend(self.held.take());
-    }
-
-    fn cut(&mut self) {
-        for request in &mut self.requests {
-            request.handler.status = Some(500);
+    fn apply(&mut self, action: Action<'_>) {
+        match action {
+            Action::Release => self.requests.extend(self.held.take()),
+            Action::Reset => {
+                for request in &mut self.requests {
+                    request.handler.status = Some(500);
+                }
+            }
+            Action::Restart(node) => self.kill(node),
         }
     }
 

@@ -65,16 +65,14 @@ impl Service {
     }
 
     pub(super) fn judge(&self, plan: &Plan) -> Verdict {
-        let references = |plan: &Plan| Ok(Some(self.perform(plan, None)));
+        let references = |plan: &Plan| Ok(Some(self.perform(plan, None).into()));
         let replica_fields = learn_replica_fields(plan, &references).unwrap();
         judge(plan, &self.perform(plan, replica_fields), &references).unwrap()
     }
 
     /// Returns the steps and the verdict of an experiment.
     pub(super) fn transcript(&self, experiment: Value) -> String {
-        // Tests run in parallel, and references are cached by their plan.
         let mut plan = self.plan();
-        plan.name = format!("{:?} {:p}", std::thread::current().name(), self);
         plan.config[PlanKey::Experiment.name()] = experiment;
         format_verdict(&self.judge(&plan))
     }
@@ -88,7 +86,7 @@ pub(super) fn format_verdict(verdict: &Verdict) -> String {
     }
     let mut row = |label: &str, value: &str| writeln!(text, "{label}: {value}").unwrap();
     if let Some(failure) = &verdict.failure {
-        row(failure.reason, &failure.cause);
+        row(failure.reason.code(), &failure.cause);
         row("because", &failure.sentence);
     } else if let Some(reason) = &verdict.undecided {
         row("undecided", reason);

@@ -9,7 +9,7 @@ use squall::engine::scenario::tables::Denial;
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::subject::{PlanError, PlanKey, ProgramPlan, RunOptions};
 use squall::prelude::PropertyFailure;
-use squall_experiments::{Experiment, Failure, Masks, Runner, Task, Trial};
+use squall_experiments::{Experiment, Failure, Masks, Reason, Runner, Task, Trial};
 
 pub(crate) fn validate(plan: &Plan, experiment: Option<Experiment>) -> Result<(), String> {
     let Some(experiment) = experiment else { return Ok(()) };
@@ -71,12 +71,12 @@ pub(crate) fn judge(
     if let Some(reason) = verdict.undecided {
         outcome.ending = Ending::Undecided(reason);
     } else if let Some(Failure { reason, cause, sentence, witnesses }) = verdict.failure {
-        if Waiver::from_name(reason)
-            .is_some_and(|it| !plan.checks.deny().contains(&Denial::Code(it)))
+        if let Reason::Warning(code) = reason
+            && !plan.checks.deny().contains(&Denial::Code(code))
         {
-            outcome.oversights.push(warning(reason, sentence));
+            outcome.oversights.push(warning(code.name(), sentence));
         } else {
-            let failure = PropertyFailure::new(reason, sentence).with_witnesses(witnesses);
+            let failure = PropertyFailure::new(reason.code(), sentence).with_witnesses(witnesses);
             LateFailure { property: "workload", cause, failure }.apply(outcome);
         }
     } else if !is_experiment && !verdict.is_effective {

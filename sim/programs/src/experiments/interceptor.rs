@@ -6,7 +6,7 @@ use crate::server::Message;
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
 use squall::sorted::{VecMap, VecSet};
-use squall_experiments::{Point, Step, Watch};
+use squall_experiments::{Action, Point, Step, Watch};
 use squall_tracer::ipc::{
     Connection, ConnectionAction, ConnectionFault, Input, JobId, Packet, SegmentKind, SyscallClass,
     SyscallFault,
@@ -125,16 +125,21 @@ impl Interceptor {
             let Some(count) = self.files.get_mut(&node) else { break };
             *count += 1;
             let point = Point::File { node: name.to_string(), index: *count - 1 };
-            self.add_point(node, point, name.to_string(), syscall);
+            let (syscall, text) = (Some(syscall.clone()), syscall);
+            self.add_point(
+                node,
+                point,
+                Step { node: name.into(), syscall, text, ..Step::default() },
+            );
         }
         self.cause = None;
     }
 
     /// Returns true if the point is the watched one.
-    fn add_point(&mut self, at: NodeId, point: Point, node: String, text: String) -> bool {
+    fn add_point(&mut self, at: NodeId, point: Point, step: Step) -> bool {
         let (client, point) = (self.owner(), Some(point));
         let is_watched = self.watch.as_ref().is_some_and(|watch| watch.point == point);
-        self.steps.push(Step { client, point, node, text, ..Step::default() });
+        self.steps.push(Step { client, point, ..step });
         if is_watched {
             self.reached = Some(at);
             if self.is_holding() {
@@ -206,14 +211,28 @@ impl Interceptor {
         self.flows.insert(flow, LatestCall { client, sequence });
         let point = Point::Call(self.calls);
         self.calls += 1;
-        if self.add_point(from, point.clone(), roster.name(to), text) {
+        let step = Step { node: roster.name(to), text, ..Step::default() };
+        if self.add_point(from, point.clone(), step) {
             self.watched_flow = Some(flow);
         }
         Some(point)
     }
 
-    /// Ends any hold or stall. Returns the nodes that must run for that.
-    pub(crate) fn release(&mut self) -> VecSet<NodeId> {
+    /// Applies an action at the point that was reached. Returns the nodes that must run for that.
+    /// The caller kills and restarts nodes itself.
+    pub(crate) fn apply(&mut self, action: Action<'_>) -> VecSet<NodeId> {
+        match action {
+            Action::Release => self.release(),
+            Action::Reset => self.reset().into_iter().collect(),
+            Action::Restart(node) => {
+                self.note(Some(0), String::new(), format!("({node} is killed)"));
+                VecSet::new()
+            }
+        }
+    }
+
+    /// Ends any hold or stall.
+    fn release(&mut self) -> VecSet<NodeId> {
         let mut nodes = VecSet::new();
         if self.is_holding() {
             self.note(self.pending.first().copied(), String::new(), "(the hold ends)".to_string());
@@ -227,8 +246,8 @@ impl Interceptor {
         nodes
     }
 
-    /// Resets the connections to the server of the watched call. Returns the node that must run.
-    pub(crate) fn cut(&mut self) -> Option<NodeId> {
+    /// Resets the connections to the server of the watched call.
+    fn reset(&mut self) -> Option<NodeId> {
         let (node, Flow { destination: server, .. }) = self.reached.zip(self.watched_flow)?;
         let mut fault = ConnectionFault::default();
         (fault.action, fault.peers) = (ConnectionAction::Reset, vec![*server.ip()]);

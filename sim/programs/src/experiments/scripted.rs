@@ -11,7 +11,9 @@ use squall::check_histories::KvOp;
 use squall::engine::host::ScriptContext;
 use squall::prelude::{Key, NodeId, Span, Time};
 use squall::sorted::VecMap;
-use squall_experiments::{self as experiments, CallRecord, Class, Reply, Step, System, Watch};
+use squall_experiments::{
+    self as experiments, Action, CallRecord, Class, Client, Reply, Step, System, Watch,
+};
 
 /// The smallest id of a script's call. It exceeds those of final reads and recovery probes.
 const FIRST_ID: u64 = 2_000_000_000;
@@ -58,7 +60,7 @@ impl DeclaredWorkload {
         let body = result.map(|it| it.value.clone()).unwrap_or_default();
         let answer = result.and_then(|it| it.model.as_ref()).map(|it| json!(it));
         let (status, event) = (record.status, result.map(|_| record.event));
-        Reply { class, status, body, answer, location, request, args, event }
+        Reply { class, status, body, answer, location, request, args, event, ..Reply::default() }
     }
 }
 
@@ -72,18 +74,21 @@ impl Scripted<'_> {
         }
     }
 
+    /// The workload chooses the arguments of a login, as it does for its own clients.
+    fn send_login_step(&mut self, step: &experiments::Call) {
+        let index = (self.next_id - FIRST_ID) as usize;
+        let call = self.declared.generate_try(&step.operation, 1, index);
+        self.invoke(step.client, Call { session: Some(step.session), replica: Some(0), ..call });
+    }
+
     fn name(&self, node: NodeId) -> String {
         self.run.roster.name(node)
     }
 }
 
-impl System for Scripted<'_> {
+impl Client for Scripted<'_> {
     fn now(&self) -> Time {
         self.cx.now()
-    }
-
-    fn can_continue(&self) -> bool {
-        self.cx.can_continue()
     }
 
     fn step(&mut self, until: Time) -> bool {
@@ -105,6 +110,9 @@ impl System for Scripted<'_> {
     }
 
     fn send(&mut self, scripted: &experiments::Call) {
+        if scripted.is_login_step {
+            return self.send_login_step(scripted);
+        }
         let experiments::Call { client, session, replica, number, args, body, .. } =
             scripted.clone();
         let kind = self.declared.kind_of(&scripted.operation);
@@ -121,11 +129,9 @@ impl System for Scripted<'_> {
         self.invoke(client, Call { session: Some(session), replica: Some(replica), body, ..call });
     }
 
-    fn send_login_step(&mut self, session: u32) -> Option<String> {
-        let name = self.declared.remaining_steps(session).next()?;
-        let call = self.declared.generate_try(name, 1, (self.next_id - FIRST_ID) as usize);
-        self.invoke(0, Call { session: Some(session), replica: Some(0), ..call });
-        Some(name.clone())
+    fn next_login_step(&self, session: u32) -> Option<experiments::Call> {
+        let operation = self.declared.remaining_steps(session).next()?.clone();
+        Some(experiments::Call { operation, session, is_login_step: true, ..Default::default() })
     }
 
     fn log_out(&mut self, session: u32) {
@@ -142,6 +148,12 @@ impl System for Scripted<'_> {
             Some(record) => self.declared.to_reply(record),
             None => Reply { request: call.name.clone(), ..Reply::default() },
         }
+    }
+}
+
+impl System for Scripted<'_> {
+    fn can_continue(&self) -> bool {
+        self.cx.can_continue()
     }
 
     fn workload_calls(&self) -> Vec<CallRecord> {
@@ -172,20 +184,6 @@ impl System for Scripted<'_> {
         self.run.cluster().has_unready_node()
     }
 
-    fn restart(&mut self, name: &str) {
-        let node = self.run.roster.find(name).expect("the experiment has been validated");
-        self.run.interceptor.borrow_mut().note(
-            Some(0),
-            String::new(),
-            format!("({name} is killed)"),
-        );
-        self.cx.kill(node);
-        self.release();
-        let until = self.now() + DOWNTIME;
-        while self.step(until) {}
-        self.cx.restart(node);
-    }
-
     fn watch(&mut self, watch: Watch) {
         self.run.interceptor.borrow_mut().watch = Some(watch);
     }
@@ -194,20 +192,22 @@ impl System for Scripted<'_> {
         self.run.interceptor.borrow().reached.map(|it| self.name(it))
     }
 
-    fn release(&mut self) {
-        for node in self.run.interceptor.borrow_mut().release() {
+    fn apply(&mut self, action: Action<'_>) {
+        for node in self.run.interceptor.borrow_mut().apply(action) {
             self.cx.wake(node);
         }
-    }
-
-    fn cut(&mut self) {
-        if let Some(node) = self.run.interceptor.borrow_mut().cut() {
-            self.cx.wake(node);
+        if let Action::Restart(name) = action {
+            let node = self.run.roster.find(name).expect("the experiment has been validated");
+            self.cx.kill(node);
+            self.apply(Action::Release);
+            let until = self.now() + DOWNTIME;
+            while self.step(until) {}
+            self.cx.restart(node);
         }
     }
 
     fn take_steps(&mut self) -> Vec<Step> {
-        self.release();
+        self.apply(Action::Release);
         let mut interceptor = self.run.interceptor.borrow_mut();
         interceptor.watch = None;
         std::mem::take(&mut interceptor.steps)

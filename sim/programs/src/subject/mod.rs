@@ -1,12 +1,13 @@
 //! The [`Subject`] through which the command line plans and runs a protocol of real programs.
 
 mod checksums;
-mod control;
+mod controls;
 pub(crate) mod derivation;
 mod detectors;
 mod inspect;
 mod load_generators;
 mod moving;
+mod outages;
 mod packing;
 mod plan_config;
 mod unused_properties;
@@ -20,7 +21,9 @@ use crate::health;
 use crate::host::{ProgramHost, ProgramProtocol, Run, coverage, doctor, dumps, prelude};
 use crate::validate::validate_commands;
 use crate::workloads::declared;
+use crate::workloads::declared::Rounds;
 use checksums::Checksums;
+use controls::Controls;
 use plan_config::SplitPlan;
 use serde_json::Value;
 use squall::engine::handler_tracker::HandlerTracker;
@@ -168,13 +171,19 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         }
         let _files = project::enter(&plan.config)?;
         comparison::share_boot(plan, &mut options);
+        if crate::files::usage::is_recording() {
+            // An archive needs the files that the controls use, so none may come from the cache.
+            options.handles.controls = Default::default();
+        }
         let inherited = inherit_options(&options);
         let (mut output, mut findings, assertions) =
             self.run_once(plan, options, Purpose::Verdict)?;
         let (outcome, trial) = (&mut output.report.outcome, findings.trial.take());
-        let run = |plan: &Plan, rounds: &[_]| run_control::<P>(plan, rounds, &inherited);
-        let judged = control::judge(plan, findings, outcome, &run)
-            .and_then(|()| comparison::judge(plan, trial, outcome, &|it| Ok(run(it, &[])?.trial)));
+        let run = |plan: &Plan, rounds: &Rounds| run_control::<P>(plan, rounds, &inherited);
+        let controls = Controls::new(&inherited.handles, &run);
+        let judged = outages::judge(plan, findings, outcome, &controls).and_then(|()| {
+            comparison::judge(plan, trial, outcome, &|plan| controls.run_reference(plan))
+        });
         judged.or_else(|error| assertions.failed.absorb_error(error, outcome))?;
         assertions.failed.conclude(outcome);
         plan.checks.remove_allowed(&mut outcome.oversights);
@@ -362,7 +371,7 @@ fn inherit_options(outer: &RunOptions<'_>) -> RunOptions<'static> {
 
 fn run_control<P: ProgramProtocol>(
     plan: &Plan,
-    rounds: &[(String, Time)],
+    rounds: &Rounds,
     outer: &RunOptions<'_>,
 ) -> Result<health::Findings, PlanError> {
     let subject = ProgramSubject::<P>(ProtocolSubject::new());
@@ -373,7 +382,7 @@ fn run_control<P: ProgramProtocol>(
 enum Purpose<'a> {
     Verdict,
     /// The run repeats an earlier run without its faults, and tries these operations.
-    Control(&'a [(String, Time)]),
+    Control(&'a Rounds),
     /// The run ends by dumping the nodes' durable files, and the core files of failed programs.
     Dump,
 }
@@ -412,7 +421,11 @@ fn start_run<P: ProgramProtocol>(
     let boot_seed = squall::engine::subject::ProgramPlan(plan).boot_seed(plan.seed);
     let replica_fields = match purpose {
         Purpose::Control(_) => None,
-        _ => learn_replica_fields(plan, &|it| Ok(run_control::<P>(it, &[], options)?.trial))?,
+        Purpose::Verdict | Purpose::Dump => {
+            let run = |plan: &Plan, rounds: &Rounds| run_control::<P>(plan, rounds, options);
+            let controls = Controls::new(&options.handles, &run);
+            learn_replica_fields(plan, &|plan| controls.run_reference(plan))?
+        }
     };
     let SplitPlan {
         mut plan,

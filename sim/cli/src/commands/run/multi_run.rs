@@ -20,6 +20,7 @@ use squall_engine::run::Ending;
 use squall_engine::subject::{OutputPaths, PlanError, Subject};
 use squall_engine::trace::Reader;
 use squall_explore::RunHandles;
+use squall_explore::controls::Controls;
 use squall_explore::determinism::Observer;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{
@@ -198,6 +199,7 @@ fn run_in_parallel(
     let (sender, lines) = channel();
     let handler_timeout = options.handler_timeout()?;
     let host = RunHost {
+        controls: Controls::default(),
         clock: console.clock,
         handler_timeout,
         line,
@@ -302,6 +304,7 @@ impl ResultPrinter {
 
 /// The host interface for the sweep. Sends each run's output line to the `ResultPrinter`.
 struct RunHost<'a> {
+    controls: Controls,
     clock: &'a (dyn Fn() -> Duration + Sync),
     handler_timeout: Duration,
     line: RunFormatter<'a>,
@@ -349,6 +352,7 @@ impl SweepEnvironment for RunHost<'_> {
         watchdog: &mut Watchdog,
         handles: &RunHandles,
     ) -> Result<FinishedRun, PlanError> {
+        let handles = &handles.clone().with_controls(&self.controls);
         let mut executor = Executor::new(subject, self.clock, watchdog).with_handles(handles);
         // Runs cannot overwrite each other's saved files, because `squall run` rejects
         // `--keep` and `config.keep` when there is more than one seed.

@@ -9,6 +9,7 @@ use squall_engine::subject::{PlanError, Subject};
 use squall_engine::trace::Reader;
 use squall_explore::RunHandles;
 use squall_explore::code_coverage::Collector;
+use squall_explore::controls::Controls;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::failures::FailureStore;
 use squall_explore::sweep::{Finding, OutputDir, Sweep, SweepEnvironment, Task};
@@ -25,6 +26,7 @@ pub(super) struct SweepHost<'a> {
     /// The value of `clock` after which no new run starts.
     pub(super) deadline: Option<Duration>,
     pub(super) handler_timeout: Duration,
+    pub(super) controls: &'a Controls,
     pub(super) coverage: Option<&'a Collector>,
     pub(super) boots: Option<&'a BootCosts>,
     /// Receives the runs of the search, but not those of the shrinker.
@@ -35,6 +37,7 @@ impl<'a> SweepHost<'a> {
     /// Creates the host of a sweep that starts now.
     pub(super) fn new<'c: 'a>(
         dir: &'a OutputDir,
+        controls: &'a Controls,
         settings: &SweepSettings,
         console: &Console<'c>,
     ) -> SweepHost<'a> {
@@ -47,6 +50,7 @@ impl<'a> SweepHost<'a> {
             interrupted,
             deadline,
             handler_timeout,
+            controls,
             coverage: None,
             boots: None,
             failures: None,
@@ -80,6 +84,7 @@ impl SweepEnvironment for SweepHost<'_> {
         watchdog: &mut Watchdog,
         handles: &RunHandles,
     ) -> Result<FinishedRun, PlanError> {
+        let handles = &handles.clone().with_controls(self.controls);
         let mut executor = Executor::new(subject, self.clock, watchdog).with_handles(handles);
         if self.failures.is_some() && subject.starts_programs() {
             let (started, run) = (self.clock(), executor.run(plan, reader));

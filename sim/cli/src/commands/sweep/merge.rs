@@ -43,6 +43,7 @@ pub(crate) fn merge(
         interrupted: console.interrupted,
         deadline: None,
         handler_timeout: DEFAULT_TIMEOUT,
+        controls: &Default::default(),
         coverage: None,
         boots: None,
         failures: None,

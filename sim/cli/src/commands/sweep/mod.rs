@@ -39,6 +39,7 @@ use shrinking::{FinalGroups, Finalizer, ShrinkMode};
 use squall_engine::scenario::GridCell;
 use squall_engine::subject::Planner;
 use squall_explore::code_coverage::Collector;
+use squall_explore::controls::Controls;
 use squall_explore::sweep::failures::FailureStore;
 use squall_explore::sweep::{
     CrashPointResult, ExhaustiveOptions, Findings, KnownFailures, OutputDir, OutputDirError,
@@ -87,10 +88,11 @@ pub(crate) fn sweep(
     let given = (pairs, exhaustive::parse_options(options, &settings, &variants)?);
     let space = RunSpace { lanes: variants.len(), seeds, shard };
     let (jobs, findings) = (settings.jobs, Findings::with_baseline(known.clone()));
-    let host = SweepHost::new(&dir, &settings, console);
+    let controls = Controls::default();
+    let host = SweepHost::new(&dir, &controls, &settings, console);
     let mut search = Search::new(given, options, &settings, (&variants, shard), &host, console)?;
     // Restart the deadline, so that estimating an exhaustive search does not use up `--for`.
-    let host = SweepHost::new(&dir, &settings, console);
+    let host = SweepHost::new(&dir, &controls, &settings, console);
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
     search.print_estimate(options.json, console)?;
     let mut sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
@@ -164,7 +166,7 @@ fn build_strategy<'a>(
 /// How a sweep chooses its runs.
 enum Search<'a> {
     Planned(Box<dyn Strategy + 'a>),
-    /// The flag is that of `--json`. The reruns of failures use the references that this keeps.
+    /// The flag is that of `--json`.
     Pairs(Box<pairs::Pairs>, bool),
     Exhaustive {
         options: ExhaustiveOptions,

@@ -23,7 +23,7 @@ use squall_explore::sweep::{
     SweepStatus, Variant, VariantSummary,
 };
 use squall_explore::symptom::group_signature;
-use squall_explore::{Executor, MissingCoverage};
+use squall_explore::{Executor, MissingCoverage, RunHandles};
 use std::collections::BTreeSet;
 use std::fs;
 
@@ -209,7 +209,8 @@ fn write_trace(
         return Ok(Some(Cause::default()));
     };
     let path = dir.file_path(&format!("{}.trace", group.stem));
-    let mut executor = Executor::new(subject, host.clock, host.watchdog(0));
+    let handles = RunHandles::default().with_controls(host.controls);
+    let mut executor = Executor::new(subject, host.clock, host.watchdog(0)).with_handles(&handles);
     let run = executor.write_trace(plan, &path, None)?;
     let reproduced = run.signature().as_deref() == Some(group_signature(&group.signature))
         && run.report.outcome.events == group.events;

@@ -74,15 +74,8 @@ impl Pairs {
             (line["version"], line["kind"]) = (VERSION.into(), "experiments".into());
             return console.print_line(&line.to_string());
         }
-        let counts = [
-            (summary.surveys, "single request"),
-            (summary.pairs, "pair"),
-            (summary.holds, "hold"),
-            (summary.faults, "fault"),
-            (summary.rejections, "rejection"),
-        ];
         let (mut tried, mut remaining) = (Vec::new(), Vec::new());
-        for (count, noun) in counts {
+        for (noun, count) in summary.counts.iter() {
             let left = count.planned - count.done;
             tried.push(format_count(count.done, noun));
             remaining.extend((left > 0).then(|| format_count(left, noun)));

@@ -105,7 +105,7 @@ impl Codec {
     pub(crate) fn new(config: &Config, directory: &std::path::Path) -> Result<Codec, String> {
         Ok(Codec {
             session: config.session.clone(),
-            protos: Protos::load(&config.proto_entries(), directory)?,
+            protos: Protos::load(&config.proto_entries(directory), directory)?,
         })
     }
 

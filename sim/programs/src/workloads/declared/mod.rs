@@ -27,6 +27,7 @@ pub(crate) use call::{Arg, Args, Call, CallResult, call_of};
 pub(crate) use codec::{Codec, Hop, Invocation, escape_url};
 pub(crate) use generator::example_value;
 pub(crate) use read_backs::Loss;
+pub(crate) use recovery::Rounds;
 pub(crate) use sessions::SessionState;
 pub(crate) use settings::{
     apply_defaults, validate, validate_plan, with_default_clients, with_inline_protos,

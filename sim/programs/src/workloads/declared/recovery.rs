@@ -5,6 +5,7 @@
 
 use super::DeclaredWorkload;
 use super::call::Call;
+use crate::config::SetupRules;
 use crate::requests::{Round, TRIES, Try};
 use crate::workloads::generator::Draft;
 use crate::workloads::judge::WorkloadHistory;
@@ -40,13 +41,21 @@ pub(super) struct Schedule {
     last_rounds: Vec<(String, Vec<Try>)>,
 }
 
+/// The last tries of a run, which its control repeats.
+#[derive(Default, PartialEq, Eq)]
+pub(crate) struct Rounds {
+    /// Each of these operations gets a round of tries from the given time on.
+    pub(crate) operations: Vec<(String, Time)>,
+    /// When the read-backs ended, if they found a loss.
+    pub(crate) read_backs: Option<Time>,
+}
+
 impl DeclaredWorkload {
-    /// Makes a control repeat the last rounds of another run, and no others. A round without a name
-    /// stands for the read-backs.
-    pub(crate) fn schedule_rounds(&self, rounds: &[(String, Time)]) {
-        let (read_backs, rounds): (Vec<_>, Vec<_>) = rounds.iter().partition(|it| it.0.is_empty());
-        self.read_backs.borrow_mut().time = read_backs.first().map_or(Time::ZERO, |it| it.1);
-        let rounds = rounds.iter().map(|(name, start)| (name.clone(), Stage::Last(*start)));
+    /// Makes a control repeat the last rounds of another run, and no others.
+    pub(crate) fn schedule_rounds(&self, rounds: &Rounds) {
+        self.read_backs.borrow_mut().time = rounds.read_backs.unwrap_or(Time::ZERO);
+        let rounds =
+            rounds.operations.iter().map(|(name, start)| (name.clone(), Stage::Last(*start)));
         self.schedule.borrow_mut().rounds = Some(rounds.collect());
     }
 
@@ -98,7 +107,8 @@ impl DeclaredWorkload {
             }
             steps.extend(self.remaining_steps(SESSION).cloned());
             if !self.is_step(name) {
-                self.add_steps(name, &mut Vec::new(), steps);
+                steps.extend(self.list_setup(name));
+                steps.push_back(name.clone());
             }
         }
         let session = self.codec.session.as_ref().map(|_| SESSION);
@@ -148,20 +158,11 @@ impl DeclaredWorkload {
         Some(record.and_then(|it| it.error.clone()).unwrap_or_else(|| "no result".to_string()))
     }
 
-    /// Appends the enabled operations whose results `name` needs, and then `name` itself.
-    fn add_steps<'a>(
-        &'a self,
-        name: &'a str,
-        seen: &mut Vec<&'a str>,
-        steps: &mut VecDeque<String>,
-    ) {
-        seen.push(name);
-        for source in self.declarations[name].sources() {
-            if !seen.contains(&source) && self.enabled.contains(&self.kind_of(source)) {
-                self.add_steps(source, seen, steps);
-            }
-        }
-        steps.push_back(name.to_string());
+    /// Returns the enabled operations whose results `name` needs, in the order of their calls.
+    fn list_setup(&self, name: &str) -> Vec<String> {
+        let is_callable = &|source: &str| self.enabled.contains(&self.kind_of(source));
+        SetupRules { operations: &self.declarations, is_callable, shares_results: true }
+            .list(&[name])
     }
 
     pub(crate) fn kind_of(&self, name: &str) -> usize {

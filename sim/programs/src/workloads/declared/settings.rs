@@ -37,8 +37,8 @@ pub(crate) fn with_default_clients(document: &Document) -> Result<Document, Scen
 /// Replaces the paths in `config.protos` with their descriptors, so that a plan has those.
 pub(crate) fn with_inline_protos(mut document: Document) -> Result<Document, ScenarioError> {
     let config = Config::of_document(&document)?;
-    if !config.proto_entries().is_empty() {
-        let directory = std::path::Path::new(document.name()).parent().unwrap_or("".as_ref());
+    let directory = std::path::Path::new(document.name()).parent().unwrap_or("".as_ref());
+    if !config.proto_entries(directory).is_empty() {
         let codec = Codec::new(&config, directory)
             .map_err(|it| document.error_at(&["config", "protos"], it))?;
         document.set(&format!("config.protos=['{}']", codec.protos.to_inline()))?;

@@ -1,11 +1,12 @@
-//! Runs a plan again without its faults, to see whether they are what caused a failure.
+//! Compares a run with the same plan without faults, to see whether those caused a failure.
 //!
 //! The subject does this before it reports an outage, so every command gets the same verdict.
 
+use super::controls::Controls;
 use crate::assertions::LateFailure;
-use crate::files::usage;
 use crate::health::{Findings, Links, Suspect, Topic};
 use crate::requests::Comparison;
+use crate::workloads::declared::Rounds;
 use squall::engine::plan::Plan;
 use squall::engine::run::{Ending, Outcome};
 use squall::engine::scenario::Waiver;
@@ -13,27 +14,23 @@ use squall::engine::scenario::tables::Denial;
 use squall::engine::sim::StuckLink;
 use squall::engine::subject::{PlanError, PlanKey, ProgramPlan};
 use squall::prelude::{PropertyFailure, Span, Time};
-use std::sync::{Arc, Mutex, PoisonError};
+use squall_experiments::without_faults;
+use std::sync::Arc;
 
 /// Extra time for a control run, to see whether a program exits even without faults. If it does,
 /// the program is a job rather than a service, and the faults only made it exit early.
 const JOB_ALLOWANCE: Span = Span::secs(120);
 /// The shortest final window on which a stuck link becomes a violation. Shrinking cuts the calm.
 const MIN_WINDOW: Span = Span::secs(10);
-/// How many shared controls a process keeps.
-const MAX_SHARED: usize = 16;
-
-/// Runs a plan. Each of the named operations gets a round of tries from the given time on.
-type Runner<'a> = &'a dyn Fn(&Plan, &[(String, Time)]) -> Result<Findings, PlanError>;
 
 /// Compares a run with its control, as far as its findings require.
 pub(super) fn judge(
     plan: &Plan,
     mut findings: Findings,
     outcome: &mut Outcome,
-    run: Runner<'_>,
+    controls: &Controls<'_>,
 ) -> Result<(), PlanError> {
-    check_pointers(plan, &findings, run)?;
+    check_pointers(plan, &findings, controls)?;
     // The workload of a control must end when that of the run did, so that both try the operations
     // on a similar state. All other suspects need a control with a longer calm.
     let is_declared = |it: &Suspect| {
@@ -44,26 +41,33 @@ pub(super) fn judge(
         [(declared, Span::ZERO), (others, outcome.simulated.since(Time::ZERO))]
     {
         if !suspects.is_empty() && outcome.violation().is_none() {
-            judge_suspects(plan, length, suspects, &findings, outcome, run)?;
+            judge_suspects(plan, length, suspects, &findings, outcome, controls)?;
         }
     }
     findings
         .rollout
-        .judge(plan, outcome, &|| Ok(run(&without_faults(plan, Span::ZERO), &[])?.rollout))?;
+        .judge(plan, outcome, &|| Ok(controls.run(&without_faults(plan, Span::ZERO))?.rollout))?;
     if outcome.ending == Ending::Passed && findings.has_faults {
-        judge_links(plan, &findings.links, outcome, run)?;
+        judge_links(plan, &findings.links, outcome, controls)?;
     }
     Ok(())
 }
 
 /// Rejects a JSON pointer that matches no successful response, with or without faults.
-fn check_pointers(plan: &Plan, findings: &Findings, run: Runner<'_>) -> Result<(), PlanError> {
+fn check_pointers(
+    plan: &Plan,
+    findings: &Findings,
+    controls: &Controls<'_>,
+) -> Result<(), PlanError> {
     // The few operations of a shrunk plan say nothing about the scenario.
     if findings.unmatched_pointers.is_empty() || plan.operations.is_some() {
         return Ok(());
     }
-    let control =
-        if findings.has_faults { &run(&without_faults(plan, Span::ZERO), &[])? } else { findings };
+    let control = if findings.has_faults {
+        &controls.run(&without_faults(plan, Span::ZERO))?
+    } else {
+        findings
+    };
     let is_own = |key: &String| findings.unmatched_pointers.iter().any(|it| it.0 == *key);
     match control.unmatched_pointers.iter().find(|it| is_own(&it.0)) {
         Some((key, problem)) => Err(PlanError(format!("{}: {key}: {problem}", plan.name))),
@@ -78,21 +82,26 @@ fn judge_suspects(
     suspects: Vec<Suspect>,
     findings: &Findings,
     outcome: &mut Outcome,
-    run: Runner<'_>,
+    controls: &Controls<'_>,
 ) -> Result<(), PlanError> {
-    let round_of = |it: &Suspect| match &it.topic {
-        Topic::Operation(name, _, start) => Some((name.clone(), *start)),
-        Topic::Durable(..) => Some((String::new(), findings.read_back_end)),
-        _ => None,
+    let mut rounds = Rounds::default();
+    for suspect in &suspects {
+        match &suspect.topic {
+            Topic::Operation(name, _, start) => rounds.operations.push((name.clone(), *start)),
+            Topic::Durable(..) => rounds.read_backs = Some(findings.read_back_end),
+            _ => {}
+        }
+    }
+    let control = if findings.has_faults {
+        &controls.run_with_rounds(&without_faults(plan, length), &rounds)?
+    } else {
+        findings
     };
-    let rounds: Vec<_> = suspects.iter().filter_map(round_of).collect();
-    let control =
-        if findings.has_faults { &run(&without_faults(plan, length), &rounds)? } else { findings };
     for suspect in suspects {
         let mut comparison = control.judge(&suspect.topic);
         if comparison == Comparison::Confirmed && matches!(suspect.topic, Topic::Service(_)) {
             let longer = without_faults(plan, length + JOB_ALLOWANCE);
-            comparison = run(&longer, &[])?.judge(&suspect.topic);
+            comparison = controls.run(&longer)?.judge(&suspect.topic);
         }
         match comparison {
             Comparison::Confirmed if control.has_rejection_of(&suspect.topic, findings) => {}
@@ -114,14 +123,14 @@ fn judge_links(
     plan: &Plan,
     links: &Links,
     outcome: &mut Outcome,
-    run: Runner<'_>,
+    controls: &Controls<'_>,
 ) -> Result<(), PlanError> {
     let code = Waiver::StuckLinks;
     if plan.checks.allows(code.name()) {
         return Ok(());
     }
     if plan.checks.deny().contains(&Denial::Code(code)) {
-        return require_links(plan, links, outcome, run);
+        return require_links(plan, links, outcome, controls);
     }
     // A new version may use other routes than the one in the control.
     if crate::rollout::has_rollout(&plan.faults) {
@@ -135,7 +144,7 @@ fn judge_links(
         return Ok(());
     }
     // A control with another seed may fail to start, which says nothing about this run.
-    let Ok(control) = shared_links(plan, run) else { return Ok(()) };
+    let Ok(control) = shared_links(plan, controls) else { return Ok(()) };
     let stuck = links.find_stuck(&control, plan.seed);
     if let Some((first, others)) = stuck.split_first() {
         let mut sentence = first.sentence.clone();
@@ -152,13 +161,13 @@ fn require_links(
     plan: &Plan,
     links: &Links,
     outcome: &mut Outcome,
-    run: Runner<'_>,
+    controls: &Controls<'_>,
 ) -> Result<(), PlanError> {
     let Some(limit) = crate::base::recovery_limit(plan) else { return Ok(()) };
     let window = plan.scenario.calm.max(MIN_WINDOW);
     if links.window >= window / 2
         && (!links.is_suspicious(true)
-            || links.find_stuck(&shared_links(plan, run)?, plan.seed).is_empty())
+            || links.find_stuck(&*shared_links(plan, controls)?, plan.seed).is_empty())
     {
         return Ok(());
     }
@@ -166,12 +175,12 @@ fn require_links(
     let control = without_faults(plan, calm_start + limit + window);
     let longer =
         Plan { faults: plan.faults.clone(), overrides: plan.overrides.clone(), ..control.clone() };
-    let mut links = run(&longer, &[])?.links;
+    let mut links = controls.run(&longer)?.links;
     links.window = links.window.min(window);
     if !links.is_suspicious(true) {
         return Ok(());
     }
-    let stuck = links.find_stuck(&run(&control, &[])?.links, plan.seed);
+    let stuck = links.find_stuck(&controls.run(&control)?.links, plan.seed);
     if let Some(StuckLink { client, server, sentence, .. }) = stuck.first() {
         let sentence =
             format!("{sentence}; that lasts beyond `checks.recovers_within`, which is {limit}");
@@ -191,40 +200,8 @@ fn record_stuck(stuck: Vec<StuckLink>, outcome: &mut Outcome) {
 
 /// Returns the links of the control with seed 0. All plans with the same settings share that run,
 /// which depends on nothing else, so no result depends on which of them came first.
-fn shared_links(plan: &Plan, run: Runner<'_>) -> Result<Links, PlanError> {
-    type Slot = Arc<Mutex<Option<Links>>>;
-    static SHARED: Mutex<Vec<(Plan, Slot)>> = Mutex::new(Vec::new());
+fn shared_links(plan: &Plan, controls: &Controls<'_>) -> Result<Arc<Links>, PlanError> {
     let control =
         Plan { seed: 0, network_seed: None, reseed: None, ..without_faults(plan, Span::ZERO) };
-    // An archive needs the files that the control uses.
-    if usage::is_recording() {
-        return Ok(run(&control, &[])?.links);
-    }
-    let slot = {
-        let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
-        let index = shared.iter().position(|(other, _)| *other == control);
-        let slot = index.map(|index| shared.remove(index).1).unwrap_or_default();
-        shared.insert(0, (control.clone(), slot.clone()));
-        shared.truncate(MAX_SHARED);
-        slot
-    };
-    let mut links = slot.lock().unwrap_or_else(PoisonError::into_inner);
-    if links.is_none() {
-        *links = Some(run(&control, &[])?.links);
-    }
-    Ok(links.clone().unwrap_or_default())
-}
-
-/// Returns the plan of the control run. It lasts `length`, including any extension of the original
-/// run, because a service can also fail merely from running for long.
-fn without_faults(plan: &Plan, length: Span) -> Plan {
-    let mut control = Plan { faults: Vec::new(), overrides: Vec::new(), ..plan.clone() };
-    let extension = length.saturating_sub(plan.scenario.duration);
-    control.scenario.duration += extension;
-    control.scenario.calm += extension;
-    if let Some(config) = control.config.as_object_mut() {
-        config.remove("keep");
-        config.remove(PlanKey::Strace.name());
-    }
-    control
+    Ok(controls.run_shared(&control)?.links)
 }

@@ -1,16 +1,13 @@
 //! Writes an endpoint as a declaration, in which each scalar is an argument that can be overridden.
 
 use super::links::id_stem;
-use super::schema::generate_text;
-use super::{Endpoint, Field, Place, Shape, to_name, to_unused};
-use crate::programs::{Argument, Declaration, percent_encode};
 use serde_json::Value;
+use squall_config::api::{Endpoint, FORM, Field, Place, Shape, generate_text, to_name, to_unused};
+use squall_config::programs::{Argument, Declaration, percent_encode};
 use std::collections::BTreeMap;
 
-pub(super) const FORM: &str = "application/x-www-form-urlencoded";
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Values {
+enum Values {
     Examples,
     /// Examples of texts get a unique part, unless they look like a code such as `EUR` or a date.
     UniqueExamples,
@@ -19,7 +16,7 @@ pub(super) enum Values {
 
 /// Which optional fields a request has. Linked and overridden fields are always there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Optional {
+enum Optional {
     /// The fields of the body, except for ids.
     Body,
     /// The scalars of the body's top level, except for ids.
@@ -29,20 +26,26 @@ pub(super) enum Optional {
     All,
 }
 
+#[derive(Clone, Copy)]
+pub(super) struct Style {
+    values: Values,
+    optional: Optional,
+}
+
 /// The ways to fill a request, in the order in which they are tried.
-pub(super) const STYLES: [(Values, Optional); 8] = [
-    (Values::Examples, Optional::Body),
-    (Values::UniqueExamples, Optional::Body),
-    (Values::UniqueExamples, Optional::Scalars),
-    (Values::UniqueExamples, Optional::None),
-    (Values::Examples, Optional::All),
-    (Values::Generated, Optional::Body),
-    (Values::Generated, Optional::None),
-    (Values::Generated, Optional::All),
+pub(super) const STYLES: [Style; 8] = [
+    Style { values: Values::Examples, optional: Optional::Body },
+    Style { values: Values::UniqueExamples, optional: Optional::Body },
+    Style { values: Values::UniqueExamples, optional: Optional::Scalars },
+    Style { values: Values::UniqueExamples, optional: Optional::None },
+    Style { values: Values::Examples, optional: Optional::All },
+    Style { values: Values::Generated, optional: Optional::Body },
+    Style { values: Values::Generated, optional: Optional::None },
+    Style { values: Values::Generated, optional: Optional::All },
 ];
 
 pub(super) struct Writer<'a> {
-    pub(super) style: (Values, Optional),
+    pub(super) style: Style,
     /// The arguments that are linked or overridden, by name.
     pub(super) fixed: &'a BTreeMap<String, Argument>,
     /// The names of the values that the session captures, which need no argument.
@@ -50,33 +53,33 @@ pub(super) struct Writer<'a> {
     pub(super) args: BTreeMap<String, Argument>,
 }
 
-/// Splits a path into pairs of the text before a parameter and its name, and the remaining text.
-pub(super) fn split_path(mut path: &str) -> (Vec<(&str, &str)>, &str) {
-    let mut parts = Vec::new();
+/// A parameter in a path.
+#[derive(Clone, Copy)]
+pub(super) struct PathParameter<'a> {
+    /// The text between the previous parameter and this one.
+    pub(super) before: &'a str,
+    pub(super) name: &'a str,
+}
+
+/// Splits a path into its parameters, and the text after the last one.
+pub(super) fn split_path(mut path: &str) -> (Vec<PathParameter<'_>>, &str) {
+    let mut parameters = Vec::new();
     while let Some((before, rest)) = path.split_once('{')
         && let Some((name, after)) = rest.split_once('}')
     {
-        parts.push((before, name));
+        parameters.push(PathParameter { before, name });
         path = after;
     }
-    (parts, path)
+    (parameters, path)
 }
 
-impl Field {
-    /// Returns the names of the arguments in this field.
-    pub(super) fn names(&self) -> Vec<String> {
-        self.shape.names(&self.name)
-    }
+pub(super) fn path_parameters(path: &str) -> Vec<PathParameter<'_>> {
+    let (parameters, _) = split_path(path);
+    parameters
 }
 
-impl Shape {
-    pub(super) fn names(&self, own: &str) -> Vec<String> {
-        match self {
-            Shape::Object(fields) => fields.iter().flat_map(Field::names).collect(),
-            Shape::List(items) => items.iter().flat_map(|it| it.names(own)).collect(),
-            Shape::Scalar { .. } => vec![to_name(own)],
-        }
-    }
+pub(super) fn fields_in(endpoint: &Endpoint, place: Place) -> impl Iterator<Item = &Field> {
+    endpoint.parameters.iter().filter_map(move |(own, field)| (*own == place).then_some(field))
 }
 
 impl Writer<'_> {
@@ -86,15 +89,14 @@ impl Writer<'_> {
             server: Some(endpoint.server.clone()),
             ..Declaration::default()
         };
-        let in_place =
-            |place| endpoint.parameters.iter().filter(move |it| it.0 == place).map(|it| &it.1);
-        let ((parameters, end), mut line) =
-            (split_path(&endpoint.path), format!("{} ", endpoint.method));
-        for (before, name) in parameters {
+        let in_place = |place| fields_in(endpoint, place);
+        let (parameters, end) = split_path(&endpoint.path);
+        let mut line = format!("{} ", endpoint.method);
+        for PathParameter { before, name } in parameters {
             let undeclared = Shape::generated(generate_text(name, "", 0, u64::MAX));
             let shape = in_place(Place::Path)
-                .find(|it| it.name == name)
-                .map_or(&undeclared, |it| &it.shape);
+                .find(|field| field.name == name)
+                .map_or(&undeclared, |field| &field.shape);
             line += &format!("{before}{}", self.write_plain(name, shape));
         }
         let query = self.write_pairs(in_place(Place::Query), false);
@@ -124,7 +126,7 @@ impl Writer<'_> {
 
     fn includes(&self, field: &Field, is_in_body: bool) -> bool {
         let is_plain = is_in_body && id_stem(&field.name).is_none();
-        let is_wanted = match self.style.1 {
+        let is_wanted = match self.style.optional {
             Optional::Body => is_plain,
             Optional::Scalars => is_plain && matches!(field.shape, Shape::Scalar { .. }),
             Optional::None => false,
@@ -132,10 +134,9 @@ impl Writer<'_> {
         };
         is_wanted
             || field.is_required
-            || field
-                .names()
-                .iter()
-                .any(|it| self.fixed.contains_key(it) || is_in_body && self.captured.contains(it))
+            || field.names().iter().any(|name| {
+                self.fixed.contains_key(name) || is_in_body && self.captured.contains(name)
+            })
     }
 
     fn write_pairs<'f>(
@@ -143,9 +144,9 @@ impl Writer<'_> {
         fields: impl Iterator<Item = &'f Field>,
         is_body: bool,
     ) -> String {
-        let fields = Vec::from_iter(fields.filter(|it| self.includes(it, is_body)));
-        let pairs = fields.iter().map(|it| {
-            format!("{}={}", percent_encode(&it.name), self.write_plain(&it.name, &it.shape))
+        let fields = Vec::from_iter(fields.filter(|field| self.includes(field, is_body)));
+        let pairs = fields.iter().map(|Field { name, shape, .. }| {
+            format!("{}={}", percent_encode(name), self.write_plain(name, shape))
         });
         Vec::from_iter(pairs).join("&")
     }
@@ -153,11 +154,12 @@ impl Writer<'_> {
     /// Writes a value outside JSON. Of a list or an object, that is its first scalar.
     fn write_plain(&mut self, name: &str, shape: &Shape) -> String {
         match shape {
-            Shape::Object(fields) => {
-                fields.first().map(|it| self.write_plain(&it.name, &it.shape)).unwrap_or_default()
-            }
+            Shape::Object(fields) => fields
+                .first()
+                .map(|field| self.write_plain(&field.name, &field.shape))
+                .unwrap_or_default(),
             Shape::List(items) => {
-                items.first().map(|it| self.write_plain(name, it)).unwrap_or_default()
+                items.first().map(|item| self.write_plain(name, item)).unwrap_or_default()
             }
             Shape::Scalar { .. } => self.write_json(name, shape).trim_matches('"').to_string(),
         }
@@ -166,7 +168,8 @@ impl Writer<'_> {
     fn write_json(&mut self, name: &str, shape: &Shape) -> String {
         match shape {
             Shape::Object(fields) => {
-                let fields = Vec::from_iter(fields.iter().filter(|it| self.includes(it, true)));
+                let fields =
+                    Vec::from_iter(fields.iter().filter(|field| self.includes(field, true)));
                 let members = fields.iter().map(|Field { name, shape, .. }| {
                     format!(
                         "{}: {}",
@@ -178,7 +181,7 @@ impl Writer<'_> {
             }
             Shape::List(items) => format!(
                 "[{}]",
-                Vec::from_iter(items.iter().map(|it| self.write_json(name, it))).join(", ")
+                Vec::from_iter(items.iter().map(|item| self.write_json(name, item))).join(", ")
             ),
             Shape::Scalar { example, generated } => {
                 self.write_scalar(&to_name(name), self.choose(example.as_ref(), generated))
@@ -187,13 +190,14 @@ impl Writer<'_> {
     }
 
     fn choose(&self, example: Option<&Value>, generated: &Argument) -> Argument {
-        let Some(example) = example.filter(|_| self.style.0 != Values::Generated) else {
+        let Some(example) = example.filter(|_| self.style.values != Values::Generated) else {
             return generated.clone();
         };
         let text = example.as_str().unwrap_or_default();
         match generated {
             Argument::Text(pattern)
-                if self.style.0 == Values::UniqueExamples && text.contains(char::is_lowercase) =>
+                if self.style.values == Values::UniqueExamples
+                    && text.contains(char::is_lowercase) =>
             {
                 let (start, end) = text.split_at(text.find('@').unwrap_or(text.len()));
                 let is_extensible = pattern != "{uuid}" && !text.contains('{');
@@ -215,7 +219,8 @@ impl Writer<'_> {
             }
             _ => true,
         };
-        let name = to_unused(name, &|it| self.args.get(it).is_some_and(|other| *other != argument));
+        let name =
+            to_unused(name, &|name| self.args.get(name).is_some_and(|other| *other != argument));
         if self.fixed.contains_key(&name) || !self.captured.contains(&name) {
             self.args.insert(name.clone(), argument);
         }

@@ -1,0 +1,112 @@
+//! Recognises the format of an API description, and reads it.
+
+use super::{Description, Endpoint, openapi, protobuf};
+use crate::programs::Config;
+use crate::yaml::{parse_as_json, read_text};
+use std::path::{Path, PathBuf};
+
+const SIZE_MAX: u64 = 16 << 20;
+
+/// A format of descriptions.
+struct Format {
+    recognises: fn(&str) -> bool,
+    /// The file names for which this format explains the error if none recognises the content.
+    extensions: &'static [&'static str],
+    /// Reads a file, given its name, the scenario's directory and the endpoints of earlier files.
+    read: fn(&str, &Path, &[Endpoint]) -> Result<Description, String>,
+    /// Whether runs need the file too, to encode their requests.
+    is_protobuf: bool,
+}
+
+const FORMATS: [Format; 2] = [
+    Format {
+        recognises: is_openapi,
+        extensions: &["json", "yaml", "yml"],
+        read: read_openapi,
+        is_protobuf: false,
+    },
+    Format { recognises: is_protobuf, extensions: &[], read: read_protobuf, is_protobuf: true },
+];
+
+fn is_openapi(text: &str) -> bool {
+    let is_json = text.trim_start_matches('\u{feff}').trim_start().starts_with('{');
+    ["openapi", "swagger"].iter().any(|key| {
+        is_json && text.contains(&format!("\"{key}\""))
+            || text.lines().any(|line| line.starts_with(&format!("{key}:")))
+    })
+}
+
+fn is_protobuf(text: &str) -> bool {
+    text.lines().any(|line| line.starts_with("service ") && line.contains('{'))
+}
+
+fn read_openapi(file: &str, directory: &Path, earlier: &[Endpoint]) -> Result<Description, String> {
+    let path = locate(file, directory)?;
+    let root = read_text(&path).and_then(|text| parse_as_json(&text, &path));
+    let root = root.map_err(|error| error.0)?;
+    openapi::read(&root, earlier).map_err(|problem| format!("{file}: {problem}"))
+}
+
+fn read_protobuf(file: &str, directory: &Path, _: &[Endpoint]) -> Result<Description, String> {
+    protobuf::read(file, directory).map(Description::Grpc)
+}
+
+/// Finds a file beside the scenario, or else in the working directory, where `--api` expects it.
+pub(super) fn locate(file: &str, directory: &Path) -> Result<PathBuf, String> {
+    let path = [directory.join(file), file.into()].into_iter().find(|path| path.is_file());
+    let path = path.ok_or_else(|| format!("there is no file {file}; a URL begins with http://"))?;
+    if path.metadata().is_ok_and(|metadata| metadata.len() > SIZE_MAX) {
+        return Err(format!("{file} is larger than {} MiB", SIZE_MAX >> 20));
+    }
+    Ok(path)
+}
+
+/// Returns the format of a file. Without a match, that is the last one: a descriptor set is binary.
+fn recognise(file: &str, directory: &Path) -> &'static Format {
+    let bytes = locate(file, directory).ok().and_then(|path| std::fs::read(path).ok());
+    let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default();
+    let extension = file.rsplit('.').next().unwrap_or_default().to_lowercase();
+    let by_content = FORMATS.iter().find(|format| (format.recognises)(&text));
+    let by_name = FORMATS.iter().find(|format| format.extensions.contains(&extension.as_str()));
+    by_content.or(by_name).unwrap_or(&FORMATS[FORMATS.len() - 1])
+}
+
+impl Description {
+    /// Reads a file. No endpoint of HTTP gets the name of one of the `earlier` ones.
+    pub fn read(file: &str, directory: &Path, earlier: &[Endpoint]) -> Result<Description, String> {
+        (recognise(file, directory).read)(file, directory, earlier)
+    }
+}
+
+/// An entry of `config.api`: `FILE`, `SERVICE=FILE`, `SERVICE:PORT=FILE` or a URL.
+#[derive(Clone, Copy, Debug)]
+pub struct Source<'a> {
+    pub server: Option<&'a str>,
+    /// The file or the URL.
+    pub place: &'a str,
+}
+
+impl<'a> Source<'a> {
+    pub fn new(entry: &'a str) -> Source<'a> {
+        match entry.split_once('=').filter(|(server, _)| !server.contains('/')) {
+            Some((server, place)) => Source { server: Some(server), place },
+            None => Source { server: None, place: entry },
+        }
+    }
+
+    pub fn is_url(self) -> bool {
+        self.place.contains("://")
+    }
+}
+
+impl Config {
+    /// Returns `protos`, and the files of `api` that describe gRPC. A file of `api` may be missing
+    /// once its operations have been derived, and `protos` then lists it if runs need it.
+    pub fn proto_entries(&self, directory: &Path) -> Vec<String> {
+        let files = self.api.iter().map(|entry| Source::new(entry).place);
+        let files = files.filter(|file| {
+            locate(file, directory).is_ok() && recognise(file, directory).is_protobuf
+        });
+        self.protos.iter().cloned().chain(files.map(String::from)).collect()
+    }
+}

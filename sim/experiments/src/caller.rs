@@ -1,0 +1,224 @@
+//! Sends operations one at a time, for experiments and for the API trial: fills in their arguments
+//! from earlier results, logs in, and retries.
+
+use crate::operations::{CHOICES_MAX, count_choices, list_targets};
+use crate::trial::Key;
+use crate::{Call, CallRecord, Class, Client, NO_SESSION, Reply};
+use squall_config::programs::{Argument, Config, plain_text};
+use squall_engine::ids::Time;
+use squall_engine::units::Span;
+use std::collections::BTreeSet;
+
+/// The session of the caller's own calls.
+pub(crate) const SESSION: u32 = 1;
+/// A pause that changes a timestamp in whole seconds.
+pub(crate) const PAUSE: Span = Span::millis(1_100);
+/// How often a call is repeated while it is rate-limited or its connection is refused.
+const BACKOFF_RETRIES: u32 = 12;
+const BACKOFF: Span = Span::secs(5);
+const UNAUTHORIZED: u16 = 401;
+const TOO_MANY_REQUESTS: u16 = 429;
+/// The step between the values of a call's `unique` arguments.
+const UNIQUE_STEP: u64 = 100_000;
+/// How many resources each read addresses, latest first, and how many keys.
+const RESOURCES_MAX: usize = 100;
+
+pub(crate) struct Caller<'a, S: ?Sized> {
+    pub(crate) system: &'a mut S,
+    pub(crate) config: &'a Config,
+    pub(crate) records: Vec<CallRecord>,
+    /// The number of keys in use. New data gets the last one.
+    pub(crate) keys: u32,
+    /// How often a call is repeated after a 5xx or a timeout.
+    pub(crate) retries: u32,
+    /// Whether a session that has ended is renewed before a call, and after its 401.
+    pub(crate) renews_sessions: bool,
+    /// The values that the caller has chosen for arguments, in lower case.
+    pub(crate) arguments: BTreeSet<String>,
+}
+
+impl<'a, S: Client + ?Sized> Caller<'a, S> {
+    pub(crate) fn new(system: &'a mut S, config: &'a Config) -> Caller<'a, S> {
+        Caller {
+            system,
+            config,
+            records: Vec::new(),
+            keys: 1,
+            retries: 0,
+            renews_sessions: config.session.is_some(),
+            arguments: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn wait(&mut self, span: Span) {
+        self.wait_while(span, &|_| true);
+    }
+
+    pub(crate) fn wait_while(&mut self, limit: Span, condition: &dyn Fn(&S) -> bool) {
+        let until = self.system.now() + limit;
+        while condition(self.system) && self.system.step(until) {}
+    }
+
+    /// Waits for a client's call, which ends at its timeout at the latest.
+    pub(crate) fn finish(&mut self, client: u32) -> Reply {
+        while self.system.is_busy(client) && self.system.step(Time::MAX) {}
+        self.system.reply(client)
+    }
+
+    /// Sends the remaining steps of a session. Returns the reply to one that fails.
+    pub(crate) fn log_in(&mut self, session: u32) -> Result<(), Box<Reply>> {
+        while let Some(step) = self.system.next_login_step(session) {
+            let call = self.fill(step, 0).map_err(Reply::unsent)?;
+            self.system.send(&call);
+            let reply = self.finish(call.client);
+            if !reply.is_success() {
+                return Err(reply.into());
+            }
+            self.record(Call { ancestors: Vec::new(), ..call }, &reply, String::new());
+        }
+        Ok(())
+    }
+
+    /// Sends a call after any login that it needs, and waits for its reply.
+    pub(crate) fn send(&mut self, call: &Call) -> Reply {
+        self.retry(call.session, &mut |caller| {
+            if caller.renews_sessions
+                && let Err(reply) = caller.log_in(call.session)
+            {
+                return *reply;
+            }
+            caller.system.send(call);
+            caller.finish(call.client)
+        })
+    }
+
+    /// Repeats `attempt` while its reply suggests that another try can succeed.
+    pub(crate) fn retry(
+        &mut self,
+        session: u32,
+        attempt: &mut dyn FnMut(&mut Self) -> Reply,
+    ) -> Reply {
+        let (mut retries, mut may_log_in) = (0, self.renews_sessions);
+        loop {
+            let reply = attempt(self);
+            // A call without a session looks for a server, which need not exist.
+            let is_unavailable =
+                reply.status == TOO_MANY_REQUESTS || reply.was_refused && session != NO_SESSION;
+            if reply.status == UNAUTHORIZED && may_log_in {
+                may_log_in = false;
+            } else if is_unavailable && retries < BACKOFF_RETRIES {
+                self.wait(BACKOFF);
+            } else if reply.class == Class::Unknown && retries < self.retries {
+                self.wait(PAUSE);
+            } else {
+                return reply;
+            }
+            retries += 1;
+        }
+    }
+
+    /// Makes the result of a call available to later ones.
+    pub(crate) fn record(&mut self, call: Call, reply: &Reply, label: String) {
+        let kinds = &call.declaration(self.config).args;
+        for (name, value) in &reply.args {
+            if let None | Some(Argument::Key | Argument::Unique | Argument::Text(_)) =
+                kinds.get(name)
+            {
+                self.arguments.insert(plain_text(value).to_lowercase());
+            }
+        }
+        self.records.push(CallRecord { call, reply: reply.clone(), label });
+    }
+
+    pub(crate) fn new_call(&self, operation: &str, number: u64) -> Call {
+        let (operation, key) = (operation.to_string(), self.keys - 1);
+        Call { operation, session: SESSION, key, number, ..Call::default() }
+    }
+
+    /// Adds the arguments that `call` lacks. Results come from its ancestors, and otherwise from
+    /// the first calls with its key. Returns an error if a result is missing.
+    pub(crate) fn fill(&self, draft: Call, choice: usize) -> Result<Call, String> {
+        let (declaration, mut call) = (draft.declaration(self.config), draft.clone());
+        for (index, (name, argument)) in declaration.args.iter().enumerate() {
+            let value = match argument {
+                _ if draft.args.contains_key(name) => continue,
+                Argument::Key => self.system.draw(argument, draft.key.into()),
+                Argument::Choice(values) => values[choice.min(values.len() - 1)].clone(),
+                Argument::Unique => {
+                    self.system.draw(argument, draft.number + index as u64 * UNIQUE_STEP)
+                }
+                Argument::Result(text) => {
+                    let (source, pointer) = argument.source().unwrap_or_default();
+                    let instance =
+                        if draft.shares_results { 0 } else { declaration.instance_of(name) };
+                    let missing = || format!("there is no result `{text}`");
+                    let found = self.find(source, instance, &draft).ok_or_else(missing)?;
+                    let CallRecord { call: parent, reply, .. } = &self.records[found];
+                    call.ancestors.push(found);
+                    call.ancestors.extend(&parent.ancestors);
+                    reply.select(pointer).ok_or_else(missing)?
+                }
+                Argument::Range(_) | Argument::Size(_) | Argument::Text(_) => {
+                    self.system.draw(argument, draft.number)
+                }
+            };
+            call.args.insert(name.clone(), value);
+        }
+        Ok(call)
+    }
+
+    /// Returns the index of the record from which `user` takes a result of the operation `source`.
+    fn find(&self, source: &str, instance: usize, user: &Call) -> Option<usize> {
+        let fits = |index: &usize| {
+            let CallRecord { call, reply, .. } = &self.records[*index];
+            call.operation == source && call.session == user.session && reply.is_success()
+        };
+        let mut all = (0..self.records.len()).filter(fits);
+        if self.config.is_session_step(source) {
+            return all.next_back();
+        }
+        let related = user.ancestors.iter().copied().find(|index| instance == 0 && fits(index));
+        related
+            .or_else(|| all.filter(|index| self.records[*index].call.key == user.key).nth(instance))
+    }
+
+    /// Returns a call of the operation for each resource, key and choice that it can address.
+    pub(crate) fn list_calls(&self, name: &str) -> Vec<(Key, Call)> {
+        let operation = &self.config.operations[name];
+        let has_key = operation.model.is_some()
+            || operation.args.values().any(|argument| *argument == Argument::Key);
+        let (choices, mut calls) = (count_choices(operation).min(CHOICES_MAX), Vec::new());
+        for (resource, draft) in self.list_resources(name) {
+            let keys = if has_key && resource.is_empty() { self.keys as usize } else { 1 };
+            for choice in 0..choices * keys.min(RESOURCES_MAX) {
+                let call = Call { key: draft.key + (choice / choices) as u32, ..draft.clone() };
+                let (operation, resource) = (name.to_string(), resource.clone());
+                let key = Key { is_final: false, operation, resource, choice };
+                calls.extend(self.fill(call, choice % choices).ok().map(|call| (key, call)));
+            }
+        }
+        calls
+    }
+
+    /// Returns the label of each resource that an operation can address, with a call that does.
+    fn list_resources(&self, name: &str) -> Vec<(String, Call)> {
+        let (operation, targets) = (&self.config.operations[name], list_targets(self.config, name));
+        let (base, mut drafts) = (self.new_call(name, 0), Vec::new());
+        for (index, CallRecord { call, reply, label }) in self.records.iter().enumerate().rev() {
+            let is_target = targets.contains(&call.operation.as_str());
+            let reads_back = call.declaration(self.config).read_back.as_deref() == Some(name);
+            if reply.is_success() && (is_target || reads_back) && drafts.len() < RESOURCES_MAX {
+                let mut args = reply.args.clone();
+                args.retain(|name, _| !is_target && operation.args.contains_key(name));
+                let ancestors = [&[index], &*call.ancestors].concat();
+                let draft =
+                    Call { args, ancestors, session: call.session, key: call.key, ..base.clone() };
+                drafts.push((label.clone(), draft));
+            }
+        }
+        if targets.is_empty() {
+            drafts.push((String::new(), Call { key: 0, ..base }));
+        }
+        drafts
+    }
+}

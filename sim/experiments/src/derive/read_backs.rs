@@ -1,0 +1,163 @@
+//! Finds the operation that reads each created resource, and those that destroy other resources.
+
+use super::calls::TrialCaller;
+use super::links::{last_key, scalars};
+use super::requests::split_path;
+use super::trial::{ApiTrial, Stop};
+use crate::Reply;
+use crate::caller::SESSION;
+use crate::trial::ACCEPTED;
+use serde_json::Value;
+use squall_config::api::{Endpoint, to_name};
+use squall_config::programs::{Declaration, is_same_value, plain_text};
+use std::collections::BTreeMap;
+
+/// How many resources are read again after each operation.
+const WATCHED_MAX: usize = 12;
+
+/// The operation whose resource an endpoint reads, and the fields that must come back.
+struct ReadBack {
+    writer: String,
+    expect: BTreeMap<String, String>,
+}
+
+/// A resource that no later operation may destroy.
+struct Watched {
+    writer: String,
+    first_read: Reply,
+}
+
+/// Returns an id of the same form that is unlikely to exist.
+fn unknown_id(id: &Value) -> Value {
+    let text = plain_text(id);
+    match text.parse::<i64>() {
+        Ok(number) => number.wrapping_add(30_000).into(),
+        Err(_) => format!(
+            "{}{}",
+            if text.starts_with('a') { 'b' } else { 'a' },
+            text.chars().skip(1).collect::<String>()
+        )
+        .into(),
+    }
+}
+
+/// Returns the value of `expect` for the fields of a read that have the write's arguments.
+fn match_fields(write: &Reply, read: &Reply) -> BTreeMap<String, String> {
+    let mut expect = BTreeMap::new();
+    for (pointer, value) in scalars(&read.body) {
+        let argument = to_name(last_key(&pointer));
+        let template = format!("{{{argument}}}");
+        if !pointer.contains("/0")
+            && write.args.get(&argument).is_some_and(|sent| is_same_value(value, &plain_text(sent)))
+            && !expect.values().any(|earlier| *earlier == template)
+        {
+            expect.insert(pointer, template);
+        }
+    }
+    expect
+}
+
+impl ApiTrial<'_> {
+    pub(super) fn add_read_backs(&mut self, caller: &mut TrialCaller<'_>) {
+        for endpoint in Vec::from_iter(self.producers.iter().map(|own| own.endpoint.clone())) {
+            if let Some(ReadBack { writer, expect }) = self.try_reader(caller, &endpoint)
+                && let Some(writer) = self.working.get_mut(&writer)
+            {
+                writer.read_back = Some(endpoint.name);
+                writer.expect = expect.into_iter().chain(writer.expect.clone()).collect();
+            }
+        }
+    }
+
+    /// Tests whether an endpoint reads what another one has created.
+    fn try_reader(&self, caller: &mut TrialCaller<'_>, endpoint: &Endpoint) -> Option<ReadBack> {
+        let reader = &self.working[&endpoint.name];
+        let (parameters, end) = split_path(&endpoint.path);
+        let id = match parameters.last() {
+            Some(parameter) if matches!(end, "" | "/") => to_name(parameter.name),
+            None if reader.args.len() == 1 => reader.args.keys().next()?.clone(),
+            _ => return None,
+        };
+        let (name, _) = reader.args.get(&id)?.source()?;
+        let writer = &self.working[name];
+        let is_read = reader.is_get() || endpoint.is_grpc() && reader.read_back.is_none();
+        let is_reader = self.working.values().any(|own| own.read_back.as_deref() == Some(name));
+        if !is_read || !writer.derived || writer.is_get() || is_reader || writer.read_back.is_some()
+        {
+            return None;
+        }
+        let data = caller.new_data_set();
+        let first = self.call_on(caller, reader, data);
+        // The resource must outlive its first read and the next write.
+        self.call_on(caller, writer, data);
+        let read = self.call_on(caller, reader, data);
+        let write = caller.find_creation(name, data).filter(|write| write.status != ACCEPTED)?;
+        if !first.is_success() || !read.is_success() || scalars(&read.body).is_empty() {
+            return None;
+        }
+        let (expect, mut args) = (match_fields(write, &read), read.args.clone());
+        args[&id] = unknown_id(&args[&id]);
+        let missing = caller.send_with(reader, &args, SESSION);
+        let differs =
+            |pointer: &String| missing.body.pointer(pointer) != read.body.pointer(pointer);
+        (!missing.is_success() || missing.body.is_null() || expect.keys().any(differs))
+            .then(|| ReadBack { writer: name.to_string(), expect })
+    }
+
+    fn reader_of(&self, writer: &str) -> Option<&Declaration> {
+        self.working.get(self.working.get(writer)?.read_back.as_ref()?)
+    }
+
+    fn create_watched(&self, caller: &mut TrialCaller<'_>) -> Vec<Watched> {
+        let all = self.working.keys().filter_map(|writer| {
+            let first_read = self.call(caller, self.reader_of(writer)?);
+            first_read.is_success().then(|| Watched { writer: writer.clone(), first_read })
+        });
+        all.take(WATCHED_MAX).collect()
+    }
+
+    /// Reads a watched resource, and returns false if it is gone. Stops expecting changed fields.
+    fn is_intact(&mut self, caller: &mut TrialCaller<'_>, watched: &Watched) -> bool {
+        let Watched { writer, first_read } = watched;
+        let Some(reader) = self.reader_of(writer) else { return true };
+        let read = caller.send_with(reader, &first_read.args, SESSION);
+        let exists = read.is_success() && !read.body.is_null();
+        if exists && let Some(writer) = self.working.get_mut(writer).filter(|own| own.derived) {
+            writer.expect.retain(|pointer, _| {
+                read.body.pointer(pointer) == first_read.body.pointer(pointer)
+            });
+        }
+        exists
+    }
+
+    /// Omits each operation that ends the session, or deletes resources whose ids it did not get.
+    pub(super) fn omit_destructive(&mut self, caller: &mut TrialCaller<'_>) -> Result<(), Stop> {
+        if self.private.is_none() {
+            let derived = self.working.values().filter(|own| own.derived && own.fails.is_empty());
+            self.private = self.find_private(caller, &mut derived.cloned());
+        }
+        let mut watched = self.create_watched(caller);
+        for (name, operation) in self.working.clone().into_iter().filter(|(_, own)| own.derived) {
+            self.call(caller, &operation);
+            let mut reason = caller.system.failure().map(|problem| format!("after it, {problem}"));
+            if self.check_session(caller).is_err() {
+                reason.get_or_insert("ends the session".to_string());
+            }
+            if reason.is_none()
+                && !operation.is_get()
+                && !watched.iter().all(|resource| self.is_intact(caller, resource))
+            {
+                // A resource may have expired by itself, so repeat the operation with new ones.
+                watched = self.create_watched(caller);
+                self.call(caller, &operation);
+                let lost = watched.iter().find(|resource| !self.is_intact(caller, resource));
+                reason = lost.map(|lost| format!("deletes what `{}` has created", lost.writer));
+            }
+            if let Some(reason) = reason {
+                self.omit_and_recover(caller, &name, &reason)?;
+                watched = self.create_watched(caller);
+            }
+        }
+        Ok(())
+    }
+}

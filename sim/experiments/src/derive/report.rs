@@ -1,0 +1,139 @@
+//! Turns a finished trial into settings, and into lines for the user.
+
+use super::trial::{ApiTrial, Omission};
+use serde_json::{Map, Value, json};
+use squall_config::api::Endpoint;
+use squall_config::programs::Declaration;
+use squall_engine::scenario::error::closest_match;
+use std::collections::BTreeMap;
+
+const ADVICE: [&str; 3] = [
+    "  to override an argument: --set 'config.operations.NAME.args.ARG.choice=[VALUE]'",
+    "  to take it from a result: --set config.operations.NAME.args.ARG.result=OTHER/POINTER",
+    "  to exclude an operation: --set config.operations.NAME.skip=true",
+];
+
+impl ApiTrial<'_> {
+    /// Rejects an entry of `config.operations` that is neither complete nor part of a description.
+    pub(super) fn check_overrides(&self) -> Result<(), String> {
+        let names = self.endpoints.iter().map(|endpoint| endpoint.name.as_str());
+        for (name, table) in self.overrides.as_object().into_iter().flatten() {
+            if ["http", "grpc", "model"].iter().all(|key| table[key].is_null())
+                && !names.clone().any(|other| other == name)
+            {
+                let hint =
+                    closest_match(name, names).map(|near| format!("; did you mean `{near}`?"));
+                return Err(format!(
+                    "`config.operations.{name}` has no request, and no description has that name{}",
+                    hint.unwrap_or_default()
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the keys to add to `[config]`. Omitted operations are there with `skip`, for
+    /// editing.
+    pub fn to_config(&self) -> Value {
+        let (kind, port) = self.default_server.split_once(':').unwrap_or_default();
+        let port: u16 = port.parse().unwrap_or_default();
+        let is_default = self.config.asks.as_ref().is_none_or(|asks| asks == kind)
+            && self.config.port.is_none_or(|own| own == port);
+        let omitted = self.omitted.iter().map(|(name, own)| {
+            (name.clone(), Declaration { skip: true, ..own.declaration.clone() })
+        });
+        let mut operations = Map::new();
+        for (name, mut declaration) in self.working.clone().into_iter().chain(omitted) {
+            let own = &self.overrides[&name];
+            declaration.server.take_if(|server| is_default && *server == self.default_server);
+            declaration.args.retain(|name, _| own["args"][name].is_null());
+            let mut table = json!(declaration);
+            if let Value::Object(table) = &mut table {
+                table.retain(|key, _| {
+                    own[key].is_null() || declaration.derived && own[key].is_object()
+                });
+            }
+            operations.insert(name, table);
+        }
+        let mut config =
+            json!({ "client": "http", "asks": kind, "port": port, "operations": operations });
+        let protos = self.config.proto_entries(self.directory);
+        if !protos.is_empty() {
+            config["protos"] = protos.into();
+        }
+        config
+    }
+
+    /// Describes the omitted endpoints. Many with the same reason, such as a 401, share a line.
+    fn list_omitted(&self, has_succeeded: bool) -> Vec<String> {
+        const SEPARATE_MAX: usize = 3;
+        let mut by_reason = BTreeMap::<&str, Vec<(&Endpoint, &Omission)>>::new();
+        for endpoint in &self.endpoints {
+            if let Some(omission) = self.omitted.get(&endpoint.name)
+                && omission.has_succeeded == has_succeeded
+            {
+                by_reason.entry(&omission.reason).or_default().push((endpoint, omission));
+            }
+        }
+        let mut lines = Vec::new();
+        for (reason, group) in by_reason {
+            if group.len() > SEPARATE_MAX {
+                let names = Vec::from_iter(group.iter().map(|(endpoint, _)| &*endpoint.name));
+                lines.push(format!("{}: {reason}", names.join(", ")));
+                continue;
+            }
+            for (endpoint, Omission { declaration, .. }) in group {
+                let args = Vec::from_iter(declaration.args.keys().map(String::as_str)).join(", ");
+                let label = if args.is_empty() { "" } else { "; args: " };
+                let (name, line) = (&endpoint.name, endpoint.line());
+                lines.push(format!("{name} ({line}{label}{args}): {reason}"));
+            }
+        }
+        lines
+    }
+
+    fn has_succeeded(&self, endpoint: &Endpoint) -> bool {
+        // Of the hand-written operations, only those of the session have run.
+        let steps = self.config.session.iter().flat_map(|session| session.steps());
+        let mut steps = steps.filter_map(|name| self.working.get(name));
+        !self.is_skipped(endpoint)
+            && (!self.is_replaced(endpoint) || steps.any(|step| step.line() == endpoint.line()))
+            && self.omitted.get(&endpoint.name).is_none_or(|omission| omission.has_succeeded)
+    }
+
+    /// Returns the names of the working operations that fit `condition`, joined by commas.
+    fn join_working(&self, condition: fn(&Declaration) -> bool) -> String {
+        let fitting = self.working.iter().filter(|(_, declaration)| condition(declaration));
+        Vec::from_iter(fitting.map(|(name, _)| name.as_str())).join(", ")
+    }
+
+    pub fn report(&self) -> Vec<String> {
+        let succeeded = self.endpoints.iter().filter(|own| self.has_succeeded(own)).count();
+        let mut checked =
+            self.join_working(|own| own.read_back.as_ref().is_some_and(|name| !name.is_empty()));
+        if checked.is_empty() {
+            checked = "nothing, so lost writes go unnoticed".to_string();
+        }
+        let mut lines = vec![
+            format!("{succeeded} of {} operations succeed without faults", self.endpoints.len()),
+            format!("  read back: {checked}"),
+        ];
+        let unchecked = self.join_working(|own| {
+            own.derived && own.line().starts_with("POST ") && own.read_back.is_none()
+        });
+        if !unchecked.is_empty() {
+            lines.push(format!("  not read back: {unchecked}"));
+        }
+        for (label, has_succeeded) in [("left out", true), ("never succeeded", false)] {
+            let omitted = self.list_omitted(has_succeeded);
+            lines.extend(omitted.iter().map(|line| format!("  {label}: {line}")));
+        }
+        if !self.omitted.is_empty() {
+            lines.extend(ADVICE.map(String::from));
+            if self.config.session.is_none() {
+                lines.push("  to log in, see `squall help guide api`".to_string());
+            }
+        }
+        lines
+    }
+}
