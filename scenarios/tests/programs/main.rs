@@ -18,7 +18,7 @@ mod snapshots;
 mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
-use operations::{api, comparisons};
+use operations::{api, comparisons, test_command};
 use std::process::{Command, ExitCode};
 
 macro_rules! trials {
@@ -90,6 +90,9 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         comparisons::pairs_of_rejected_requests_are_vacuous,
         comparisons::state_in_memory_is_lost_and_differs_between_replicas,
         comparisons::rollout_counts_what_clients_see,
+        test_command::test_repeats_its_findings_and_has_a_baseline,
+        test_command::warning_of_a_shard_has_a_repro_after_the_merge,
+        test_command::test_without_a_successful_write_is_vacuous,
     ]
 }
 

@@ -84,6 +84,7 @@ fn dispatch(
     if matches!(
         command,
         Command::Sweep(_)
+            | Command::Test(_)
             | Command::Exec(_)
             | Command::Maelstrom(_)
             | Command::Bench(_)
@@ -105,6 +106,7 @@ fn dispatch(
         Command::Explain(options) => commands::explain::explain(catalogue, options, console),
         Command::Verify(options) => commands::verify::verify(catalogue, options, console),
         Command::Sweep(options) => commands::sweep::sweep(catalogue, options, console),
+        Command::Test(options) => commands::sweep::test(catalogue, options, console),
         Command::Merge(options) => commands::sweep::merge(catalogue, options, console),
         Command::Replay(options) => commands::replay::replay(catalogue, options, console),
         Command::Inspect(options) => commands::inspect::inspect(catalogue, options, console),

@@ -2,9 +2,9 @@
 //! from earlier results, logs in, and retries.
 
 use crate::operations::{CHOICES_MAX, count_choices, list_targets};
-use crate::trial::Key;
+use crate::trial::{Key, TOO_MANY_REQUESTS};
 use crate::{Call, CallRecord, Class, Client, NO_SESSION, Reply};
-use squall_config::programs::{Argument, Config, plain_text};
+use squall_config::programs::{Argument, Config, Declaration, plain_text};
 use squall_engine::ids::Time;
 use squall_engine::units::Span;
 use std::collections::BTreeSet;
@@ -17,11 +17,22 @@ pub(crate) const PAUSE: Span = Span::millis(1_100);
 const BACKOFF_RETRIES: u32 = 12;
 const BACKOFF: Span = Span::secs(5);
 const UNAUTHORIZED: u16 = 401;
-const TOO_MANY_REQUESTS: u16 = 429;
+/// The longest `Retry-After` that is followed. This outlasts the common window of 15 minutes.
+const RETRY_AFTER_MAX: Span = Span::secs(20 * 60);
 /// The step between the values of a call's `unique` arguments.
 const UNIQUE_STEP: u64 = 100_000;
 /// How many resources each read addresses, latest first, and how many keys.
 const RESOURCES_MAX: usize = 100;
+
+/// Counts the texts before the argument at `index` from which it must differ. Hand-written texts
+/// with different patterns share their number, since they may be related.
+fn count_earlier_texts(declaration: &Declaration, index: usize) -> u64 {
+    let own = declaration.args.values().nth(index);
+    let is_rival = |other: &&Argument| {
+        matches!(other, Argument::Text(_)) && (declaration.derived || Some(*other) == own)
+    };
+    declaration.args.values().take(index).filter(is_rival).count() as u64
+}
 
 pub(crate) struct Caller<'a, S: ?Sized> {
     pub(crate) system: &'a mut S,
@@ -33,6 +44,8 @@ pub(crate) struct Caller<'a, S: ?Sized> {
     pub(crate) retries: u32,
     /// Whether a session that has ended is renewed before a call, and after its 401.
     pub(crate) renews_sessions: bool,
+    /// See [`crate::Experiment::is_revised`].
+    pub(crate) is_revised: bool,
     /// The values that the caller has chosen for arguments, in lower case.
     pub(crate) arguments: BTreeSet<String>,
 }
@@ -46,6 +59,7 @@ impl<'a, S: Client + ?Sized> Caller<'a, S> {
             keys: 1,
             retries: 0,
             renews_sessions: config.session.is_some(),
+            is_revised: true,
             arguments: BTreeSet::new(),
         }
     }
@@ -107,7 +121,8 @@ impl<'a, S: Client + ?Sized> Caller<'a, S> {
             if reply.status == UNAUTHORIZED && may_log_in {
                 may_log_in = false;
             } else if is_unavailable && retries < BACKOFF_RETRIES {
-                self.wait(BACKOFF);
+                let requested = reply.retry_after.filter(|_| self.is_revised);
+                self.wait(requested.map_or(BACKOFF, |pause| pause.clamp(PAUSE, RETRY_AFTER_MAX)));
             } else if reply.class == Class::Unknown && retries < self.retries {
                 self.wait(PAUSE);
             } else {
@@ -157,6 +172,10 @@ impl<'a, S: Client + ?Sized> Caller<'a, S> {
                     call.ancestors.push(found);
                     call.ancestors.extend(&parent.ancestors);
                     reply.select(pointer).ok_or_else(missing)?
+                }
+                Argument::Text(_) if self.is_revised => {
+                    let offset = count_earlier_texts(declaration, index) * UNIQUE_STEP;
+                    self.system.draw(argument, draft.number + offset)
                 }
                 Argument::Range(_) | Argument::Size(_) | Argument::Text(_) => {
                     self.system.draw(argument, draft.number)

@@ -1,6 +1,7 @@
 //! Turns a plan into those of its controls, which lack its faults, or also its load.
 
 use crate::experiment::CLIENTS;
+use crate::hangs::TIMEOUT_MIN;
 use squall_config::programs::{Config, Start};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::tables::{Consistency, Workload};
@@ -17,7 +18,6 @@ pub const REPLACED_SETTINGS: [&str; 7] = [
     "cluster.clients=2",
     "network={latency='500us'}",
 ];
-const TIMEOUT_MIN: Span = Span::secs(5);
 
 /// Returns a plan without faults that lasts at least `length`. A control includes any extension of
 /// the original run, because a service can also fail merely from running for long.

@@ -26,6 +26,15 @@ impl Difference {
         Difference { field: field.to_string(), actual, expected, read: String::new(), event: None }
     }
 
+    fn of_counts(field: &str, actual: usize, expected: usize) -> Difference {
+        let describe = |count| format_count(count, "distinct value");
+        Difference::new(field, describe(actual), describe(expected))
+    }
+
+    fn seen_in(self, read: &Reply) -> Difference {
+        Difference { read: read.request.clone(), event: read.event, ..self }
+    }
+
     /// Returns true if the statuses of the experiment's own requests differ, and not a read.
     pub(crate) fn is_status(&self) -> bool {
         self.read.is_empty()
@@ -41,9 +50,9 @@ impl Difference {
         &self.field[self.operation().len()..]
     }
 
-    /// Returns true if one of the two fields begins with the other.
-    pub(crate) fn overlaps(&self, other: &Difference) -> bool {
-        self.field.starts_with(&other.field) || other.field.starts_with(&self.field)
+    /// Returns true if this difference's field begins with `field`, or the other way round.
+    pub(crate) fn overlaps(&self, field: &str) -> bool {
+        self.field.starts_with(field) || field.starts_with(&self.field)
     }
 }
 
@@ -51,13 +60,32 @@ impl Difference {
 /// without a response gives no id to read.
 pub(crate) fn compare(masks: &Masks, actual: &State, expected: &State) -> Vec<Difference> {
     let mut all = Vec::new();
-    for (key, reply) in actual.iter().filter(|it| !masks.is_skipped(&it.0.operation)) {
-        let found = compare_replies(masks, &key.operation, reply, expected.get(key)).into_iter();
-        all.extend(found.map(|it| Difference {
-            read: reply.request.clone(),
-            event: reply.event,
-            ..it
-        }));
+    for (key, reply) in actual.iter().filter(|(key, _)| !masks.is_skipped(&key.operation)) {
+        let found = compare_replies(masks, &key.operation, reply, expected.get(key));
+        all.extend(found.into_iter().map(|difference| difference.seen_in(reply)));
+    }
+    if all.is_empty() && masks.counts_across_reads {
+        all = compare_across_reads(masks, actual, expected);
+    }
+    all
+}
+
+/// Lists the fields that have fewer distinct values in all responses together.
+fn compare_across_reads(masks: &Masks, actual: &State, expected: &State) -> Vec<Difference> {
+    let has_succeeded = |state: &State, key| state.get(key).is_some_and(Reply::is_success);
+    let shared =
+        actual.keys().filter(|key| has_succeeded(actual, key) && has_succeeded(expected, key));
+    let shared = Vec::from_iter(shared);
+    let [own, other] = [actual, expected].map(|state| {
+        masks.count_distinct(shared.iter().map(|key| (key.operation.as_str(), state[*key].value())))
+    });
+    let mut all = Vec::new();
+    for (field, count) in &own {
+        if let Some(expected) = other.get(field).filter(|expected| count < expected) {
+            let difference = Difference::of_counts(field, *count, *expected);
+            let last_read = shared.iter().rfind(|key| key.operation == difference.operation());
+            all.extend(last_read.map(|key| difference.seen_in(&actual[*key])));
+        }
     }
     all
 }
@@ -86,11 +114,11 @@ fn compare_replies(
     if own != other {
         return compare_values(field, Some(&own), Some(&other));
     }
-    let [own, other] = values.map(|it| masks.count_distinct(field, it));
-    let fewer = own.iter().zip(other.values()).filter(|(own, other)| own.1 < other);
-    let describe = |count: &usize| format_count(*count, "distinct value");
+    let [own, other] = values.map(|value| masks.count_distinct([(field, value)].into_iter()));
+    let counts = own.iter().zip(other.values());
+    let fewer = counts.filter(|((_, count), expected)| count < expected);
     fewer
-        .map(|((field, own), other)| Difference::new(field, describe(own), describe(other)))
+        .map(|((field, count), expected)| Difference::of_counts(field, *count, *expected))
         .collect()
 }
 

@@ -1,6 +1,8 @@
 //! The description of an experiment, as plans store it.
 
-use crate::kinds::{Role, Schedule};
+use crate::history::Identity;
+use crate::kinds::{Order, Role, Schedule};
+use crate::recorded_failure::RecordedFailure;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use squall_config::programs::{Config, initial_nodes_of, is_default};
@@ -9,6 +11,8 @@ use squall_engine::scenario::Roster;
 use squall_engine::subject::PlanKey;
 
 pub(crate) const CLIENTS: u32 = 2;
+/// The value of [`Experiment::revision`] in new plans.
+const REVISION: u32 = 1;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -25,6 +29,15 @@ pub struct Experiment {
     /// Whether the wait before the reads is longer by `checks.recovers_within`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) reads_late: bool,
+    /// The rules by which the experiment runs and is judged; see [`Experiment::is_revised`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) revision: u32,
+    /// The operations whose data may be lost in a fault.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) volatile: Vec<String>,
+    /// In a repro, how the experiment has failed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) failure: Option<RecordedFailure>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -68,6 +81,18 @@ pub enum Point {
     },
 }
 
+/// Omits what surveys decide, so that an experiment keeps its identity if they change.
+pub(crate) fn identify<'a>(
+    requests: impl Iterator<Item = &'a Request>,
+    schedule: &Schedule,
+) -> Identity {
+    let mut text = json!(schedule).to_string();
+    for Request { operation, client, replica, values, succeeds: _, args, body } in requests {
+        text += &json!([operation, client, replica, values, args, body]).to_string();
+    }
+    crate::search::hash(&text)
+}
+
 impl Experiment {
     pub(crate) fn new(
         setup: Vec<String>,
@@ -75,7 +100,33 @@ impl Experiment {
         schedule: Schedule,
         reads: Vec<String>,
     ) -> Experiment {
-        Experiment { setup, requests, schedule, reads, reconnects: false, reads_late: false }
+        Experiment {
+            setup,
+            requests,
+            schedule,
+            reads,
+            reconnects: false,
+            reads_late: false,
+            revision: REVISION,
+            volatile: Vec::new(),
+            failure: None,
+        }
+    }
+
+    /// Returns false for a plan of release 0.1.5. Its experiment repeats no write, sends equal texts,
+    /// ignores `Retry-After`, counts distinct values only within a response, and neither checks its
+    /// setup's data nor allows a server error in a reference.
+    pub(crate) fn is_revised(&self) -> bool {
+        self.revision >= 1
+    }
+
+    /// Returns the clients in the order of the requests.
+    pub(crate) fn clients(&self) -> Order {
+        self.requests.iter().map(|request| request.client).collect()
+    }
+
+    pub(crate) fn identity(&self) -> Identity {
+        identify(self.requests.iter(), &self.schedule)
     }
 
     pub(crate) fn with_schedule(&self, schedule: Schedule) -> Experiment {
@@ -107,12 +158,15 @@ impl Experiment {
         if let Some(name) = names.find(|name| !config.operations.contains_key(*name)) {
             return Err(format!("`{name}` is not an operation"));
         }
+        if self.revision > REVISION {
+            return Err(format!("expected a `revision` of at most {REVISION}; upgrade squall"));
+        }
         let (count, point) = match self.schedule.role() {
             Role::Survey => (1, None),
             Role::Experiment(kind) => (kind.request_count(), kind.point()),
             Role::Reference(_) => return Err("a reference is not an experiment".to_string()),
         };
-        let mut clients = Vec::from_iter(self.requests.iter().map(|request| request.client));
+        let mut clients = self.clients();
         clients.sort_unstable();
         if !clients.into_iter().eq(0..count) || roster.client_count() < CLIENTS {
             return Err(format!(

@@ -6,12 +6,16 @@
 use crate::differences::{Difference, compare};
 use crate::kinds::{Kind, Order, Role};
 use crate::masks::Relation;
+use crate::recorded_failure::RecordedFailure;
 use crate::references::{Variation, run_control};
 use crate::trial::ACCEPTED;
 use crate::verdict::{describe, describe_order, list_steps};
-use crate::{Class, Experiment, Masks, Reply, Runner, Trial, Verdict, survey};
+use crate::{Class, Experiment, Failure, Masks, Reason, Reply, Runner, Trial, Verdict};
+use crate::{hangs, survey};
 use squall_config::programs::Config;
 use squall_engine::plan::Plan;
+use squall_engine::scenario::Waiver;
+use squall_engine::scenario::tables::Denial;
 use squall_engine::subject::PlanError;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,6 +23,9 @@ use std::sync::Arc;
 /// Where a reference has one of these statuses, a request may have any: it may have passed its
 /// check before the other request removed the resource or the permission.
 const GONE: [u16; 4] = [401, 403, 404, 410];
+/// In the cause of a failure, this text precedes the operations. `squall_explore::symptom` has it
+/// too, since the causes in baselines of release 0.1.5 end before it.
+const OPERATIONS_SEPARATOR: &str = ", after ";
 
 /// Judges the trial of a run that has passed so far.
 pub fn judge(plan: &Plan, trial: &Trial, run: Runner<'_>) -> Result<Verdict, PlanError> {
@@ -36,12 +43,26 @@ pub fn judge(plan: &Plan, trial: &Trial, run: Runner<'_>) -> Result<Verdict, Pla
         verdict.comparison.vacuous = Some(format!("in the setup, {error}"));
         return Ok(verdict);
     }
-    let (masks, schedule) = (Masks::new(&config.compare.ignore), experiment.schedule.clone());
-    let mut judge = Judge { plan, config, experiment, masks, run };
-    match schedule.role() {
+    let mut masks = Masks::new(&config.compare.ignore);
+    masks.counts_across_reads = experiment.is_revised();
+    let own = Experiment { failure: None, ..experiment.clone() };
+    let mut judge = Judge { plan, config, experiment: own, masks, run };
+    match experiment.schedule.role() {
         Role::Survey => survey::evaluate(&mut judge, trial, &mut verdict)?,
-        Role::Experiment(kind) => judge.decide(kind, trial, &mut verdict)?,
+        Role::Experiment(kind) => {
+            judge.decide(kind, trial, &mut verdict)?;
+            if let Some(recorded) = &experiment.failure {
+                recorded.review(&judge, trial, &mut verdict);
+            }
+        }
         Role::Reference(_) => unreachable!("a reference runs only as a control"),
+    }
+    verdict.comparison.operations = experiment.name();
+    if let Some(Failure { cause, .. }) = &mut verdict.failure
+        && experiment.is_revised()
+        && *cause != experiment.name()
+    {
+        *cause += &format!("{OPERATIONS_SEPARATOR}{}", experiment.name());
     }
     Ok(Verdict { masked: [judge.masks.list(), replicas.masked].concat(), ..verdict })
 }
@@ -61,7 +82,36 @@ pub(crate) struct Nearest {
     pub(crate) differences: Vec<Difference>,
 }
 
+/// Returns the replies of a reference for which the trial's status is not allowed.
+fn list_unexpected<'r>(kind: &dyn Kind, trial: &Trial, reference: &'r Trial) -> Vec<&'r Reply> {
+    // A 202 that only concurrency causes says that the other request's work is in progress.
+    let is_synchronous = reference.replies.values().all(|reply| reply.status != ACCEPTED);
+    let is_allowed = |actual: &Reply, expected: &Reply| {
+        actual.class == expected.class
+            || actual.class == Class::Unknown && kind.allows_errors()
+            || actual.status == ACCEPTED && is_synchronous
+            || GONE.contains(&expected.status)
+            || !actual.is_success() && !expected.is_success()
+    };
+    let replies = reference.replies.iter();
+    let unexpected = replies.filter(|(client, own)| !is_allowed(&trial.replies[client], own));
+    unexpected.map(|(_, expected)| expected).collect()
+}
+
+impl Nearest {
+    /// Returns true if the data is equal, and only the reference's own server errors differ.
+    fn has_only_errors(&self, kind: &dyn Kind, trial: &Trial) -> bool {
+        self.differences.iter().all(Difference::is_status)
+            && list_unexpected(kind, trial, &self.reference).iter().all(|own| own.status >= 500)
+    }
+}
+
 impl Judge<'_> {
+    /// Returns true if `checks.deny` turns a warning into a violation.
+    pub(crate) fn denies(&self, code: Waiver) -> bool {
+        self.plan.checks.deny().contains(&Denial::Code(code))
+    }
+
     /// Returns the trial of a sequential run, unless the run or its setup has failed.
     pub(crate) fn reference(
         &self,
@@ -102,16 +152,7 @@ impl Judge<'_> {
         trial: &Trial,
         reference: &Trial,
     ) -> Option<Difference> {
-        // A 202 that only concurrency causes says that the other request's work is in progress.
-        let is_synchronous = reference.replies.values().all(|reply| reply.status != ACCEPTED);
-        let is_allowed = reference.replies.iter().all(|(client, expected)| {
-            let actual = &trial.replies[client];
-            actual.class == expected.class
-                || actual.class == Class::Unknown && kind.allows_errors()
-                || actual.status == ACCEPTED && is_synchronous
-                || GONE.contains(&expected.status)
-                || !actual.is_success() && !expected.is_success()
-        });
+        let is_allowed = list_unexpected(kind, trial, reference).is_empty();
         let [actual, expected] = [trial, reference].map(|side| {
             Vec::from_iter(side.replies.values().map(Reply::describe_status)).join(" and ")
         });
@@ -120,7 +161,7 @@ impl Judge<'_> {
 
     /// Returns the references in the order in which they are tried.
     fn list_references(&self, kind: &dyn Kind, trial: &Trial) -> Vec<(Order, Variation)> {
-        let clients = self.experiment.requests.iter().map(|request| request.client).collect();
+        let clients = self.experiment.clients();
         let (orders, mut references) = (kind.allowed_orders(clients, trial), Vec::new());
         for order in &orders {
             references.push((order.clone(), Variation::Plain));
@@ -156,8 +197,13 @@ impl Judge<'_> {
                 return Ok(Some(candidates.swap_remove(index)));
             }
         }
-        let distance = |Nearest { reference, differences, .. }: &Nearest| {
-            (differences[0].is_status(), !trial.has_same_classes(reference), differences.len())
+        let distance = |nearest @ Nearest { reference, differences, .. }: &Nearest| {
+            (
+                !(self.experiment.is_revised() && nearest.has_only_errors(kind, trial)),
+                differences[0].is_status(),
+                !trial.has_same_classes(reference),
+                differences.len(),
+            )
         };
         Ok(if is_complete { candidates.into_iter().min_by_key(distance) } else { None })
     }
@@ -177,7 +223,11 @@ impl Judge<'_> {
         trial: &Trial,
         verdict: &mut Verdict,
     ) -> Result<(), PlanError> {
-        if let Some(reason) = kind.find_vacuity(trial) {
+        hangs::evaluate(self, kind, trial, verdict)?;
+        if verdict.failure.is_some() {
+            RecordedFailure::new(hangs::HANG, Vec::new()).store_in(verdict);
+            return Ok(());
+        } else if let Some(reason) = kind.find_vacuity(trial) {
             verdict.comparison.vacuous = Some(reason.to_string());
             return Ok(());
         }
@@ -190,19 +240,39 @@ impl Judge<'_> {
                 None => None,
             };
         }
-        let Some(mut nearest) = nearest else {
+        let Some(nearest) = nearest else {
             let name = self.experiment.name();
             verdict.undecided = Some(format!("a program failed in a reference run of `{name}`"));
             return Ok(());
         };
-        if nearest.differences.is_empty() {
-            verdict.comparison.excused = kind.list_excused(self, trial, &nearest.reference)?;
-            let vacuity = self.find_vacuity(kind, trial, &nearest.reference)?;
-            verdict.comparison.vacuous = vacuity.map(String::from);
-            verdict.is_effective = vacuity.is_none();
-            return Ok(());
+        if !nearest.differences.is_empty() {
+            return self.report(kind, trial, late.as_deref(), nearest, verdict);
         }
-        let reason = kind.classify(self, late.as_deref().unwrap_or(trial), &mut nearest)?;
+        verdict.comparison.excused = kind.list_excused(self, trial, &nearest.reference)?;
+        let vacuity = self.find_vacuity(kind, trial, &nearest.reference)?;
+        verdict.comparison.vacuous = vacuity.map(String::from);
+        verdict.is_effective = vacuity.is_none();
+        Ok(())
+    }
+
+    /// Fails the verdict of a trial that differs from `nearest`. `late` is its repetition with late
+    /// reads, if that is what differs.
+    fn report(
+        &self,
+        kind: &dyn Kind,
+        trial: &Trial,
+        late: Option<&Trial>,
+        mut nearest: Nearest,
+        verdict: &mut Verdict,
+    ) -> Result<(), PlanError> {
+        let compared = late.unwrap_or(trial);
+        let reason = if self.experiment.is_revised() && nearest.has_only_errors(kind, compared) {
+            Reason::Warning(Waiver::SequentialError)
+        } else {
+            kind.classify(self, compared, &mut nearest)?
+        };
+        let excused = kind.list_excused(self, trial, &nearest.reference)?;
+        RecordedFailure::new(reason, excused).with_field(self, &nearest).store_in(verdict);
         let Nearest { order, mut differences, .. } = nearest;
         if late.is_some() {
             // A witness must be an event of this run.
@@ -227,6 +297,9 @@ impl Judge<'_> {
     ) -> Result<Option<&'static str>, PlanError> {
         if kind.point().is_some() && trial.reached.is_none() {
             return Ok(Some("the request ended before the point"));
+        }
+        if trial.limited_reads > 0 && trial.state.is_empty() {
+            return Ok(Some("the reads were rate-limited"));
         }
         // A fault may make its request fail, so what counts is the request without the fault.
         let undisturbed = if self.experiment.reconnects {

@@ -2,6 +2,7 @@
 //!
 //! A field is the name of an operation and a JSON pointer, with `*` for every item of a list.
 
+use crate::Class;
 use crate::trial::State;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,6 +70,8 @@ fn has_generated(
 pub struct Masks {
     /// The entries of `compare.ignore`.
     ignored: Vec<String>,
+    /// Whether distinct values are also counted in all reads together.
+    pub(crate) counts_across_reads: bool,
     samples: Vec<(Relation, State, State)>,
     /// The objects whose keys vary, and which are thus compared as lists.
     keyed: BTreeSet<String>,
@@ -108,7 +111,8 @@ impl Masks {
         let mut samples = std::mem::take(&mut self.samples);
         samples.push((relation, one, other));
         // Comparing an object as a list renames the fields inside it, so start again.
-        *self = Masks::new(&self.ignored);
+        *self =
+            Masks { counts_across_reads: self.counts_across_reads, ..Masks::new(&self.ignored) };
         while samples.iter().any(|(relation, one, other)| self.learn_keys(relation, one, other)) {}
         for (relation, one, other) in &samples {
             self.learn_values(relation, one, other);
@@ -205,6 +209,26 @@ impl Masks {
         self.ignored.iter().chain(&self.unstable).any(|it| covers(it, field))
     }
 
+    pub(crate) fn is_varying(&self, field: &str) -> bool {
+        self.varying.contains(field)
+    }
+
+    /// Returns the operations that have got a result, and all fields of their responses.
+    pub(crate) fn list_fields(&self, state: &State) -> BTreeSet<String> {
+        let mut answered = state.clone();
+        answered.retain(|_, reply| reply.class != Class::Unknown);
+        self.list_contents(&answered).shapes.into_keys().collect()
+    }
+
+    /// Counts the scalars of each field by their JSON, apart from null.
+    pub(crate) fn count_values(&self, state: &State) -> Counts {
+        let mut counts = self.list_contents(state).values;
+        for values in counts.values_mut() {
+            values.remove(&Value::Null.to_string());
+        }
+        counts
+    }
+
     pub(crate) fn is_masked(&self, field: &str) -> bool {
         self.varying.contains(field) || self.generated.contains(field)
     }
@@ -234,9 +258,15 @@ impl Masks {
 
     /// Counts the different values of each generated field that does not depend on time or chance.
     /// Its mask would otherwise hide that two resources got the same number.
-    pub(crate) fn count_distinct(&self, field: &str, value: &Value) -> BTreeMap<String, usize> {
+    /// Each response comes with the name of its operation.
+    pub(crate) fn count_distinct<'v>(
+        &self,
+        responses: impl Iterator<Item = (&'v str, &'v Value)>,
+    ) -> BTreeMap<String, usize> {
         let mut contents = Contents::default();
-        self.add_contents(field, value, &mut contents);
+        for (operation, value) in responses {
+            self.add_contents(operation, value, &mut contents);
+        }
         contents.values.retain(|it, _| {
             self.generated.contains(it) && !self.varying.contains(it) && !self.is_skipped(it)
         });

@@ -5,7 +5,7 @@ use squall_config::programs::{Argument, Config, Declaration};
 /// How many values of a `choice` are tried.
 pub(crate) const CHOICES_MAX: usize = 4;
 
-pub(crate) fn is_read(config: &Config, name: &str) -> bool {
+pub fn is_read(config: &Config, name: &str) -> bool {
     let (operation, compare) = (&config.operations[name], &config.compare);
     operation.is_get()
         || matches!(operation.model.as_deref(), Some("read" | "contains"))

@@ -14,7 +14,7 @@ pub(crate) const NO_SERIAL_ORDER: Reason = Reason::Violation("no-serial-order");
 
 /// Returns the stage of a pair's first try, or `None` if the requests cannot conflict.
 pub(crate) fn relate(planning: &Planning<'_>, [one, other]: [&Surveyed; 2]) -> Option<Stage> {
-    let config = planning.config;
+    let config = &planning.config;
     let (first, second) = (one.request.operation.as_str(), other.request.operation.as_str());
     if is_read(config, first) {
         return None;
@@ -44,14 +44,14 @@ pub(crate) fn list_pairs(
     [one, other]: [&Request; 2],
     reads: &[String],
 ) -> Vec<Experiment> {
-    let (config, mut pairs) = (planning.config, Vec::new());
+    let (config, mut pairs) = (&planning.config, Vec::new());
     if is_ignored_pair(config, &one.operation, &other.operation) {
         return pairs;
     }
     let mut arguments = config.operations[&one.operation].args.values();
     let has_unique = arguments.any(|kind| matches!(kind, Argument::Unique | Argument::Text(_)));
     let value_sets: &[u8] = if one == other && has_unique { &[0, 1] } else { &[1] };
-    let replicas = initial_nodes_of(config.server_kind(&other.operation), planning.roster).count();
+    let replicas = initial_nodes_of(config.server_kind(&other.operation), &planning.roster).count();
     for replica in (0..replicas.clamp(1, 2)).rev() {
         for &values in value_sets {
             let requests =

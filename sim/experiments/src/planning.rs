@@ -1,24 +1,36 @@
 //! What the kinds of experiment know while they list their experiments, and what they return.
 
 use crate::Experiment;
-use crate::experiment::Request;
-use crate::kinds::Schedule;
+use crate::experiment::{Request, identify};
+use crate::history::Identity;
+use crate::kinds::{Name, Schedule};
 use crate::operations::{is_read, list_targets, list_usable};
 use crate::survey::Survey;
 use squall_config::programs::Config;
 use squall_engine::scenario::Roster;
+use std::collections::BTreeSet;
+use std::ops::Deref;
 use std::sync::Arc;
 
 /// A request, and what it did when it was sent alone.
 pub(crate) struct Surveyed {
     pub(crate) request: Request,
     pub(crate) survey: Survey,
+    /// Orders the requests of a pair: whether this one reads, its operation and its variant.
+    pub(crate) position: (bool, String, usize),
 }
 
-/// Experiments run in the order of their stages.
+impl Surveyed {
+    /// A plain request that fails alone may still succeed after another.
+    pub(crate) fn can_be_paired(&self) -> bool {
+        self.request.is_plain() || !self.survey.changed.is_empty()
+    }
+}
+
+/// The experiments of a kind run in the order of their stages.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
-    /// A write with itself. These precede the survey, which can use up the budget of a large API.
+    /// A write with itself, which needs no survey.
     Twins,
     Survey,
     SameResource,
@@ -70,6 +82,37 @@ impl Entry {
         Entry { stage, rank, base: base.clone(), rescheduling: Some(rescheduling) }
     }
 
+    /// Returns the experiment apart from its schedule and the order of its requests.
+    pub(crate) fn base(&self) -> &Arc<Experiment> {
+        &self.base
+    }
+
+    fn schedule(&self) -> &Schedule {
+        self.rescheduling.as_ref().map_or(&self.base.schedule, |own| &own.schedule)
+    }
+
+    pub(crate) fn kind(&self) -> Name {
+        self.schedule().name().expect("a reference is never planned")
+    }
+
+    fn requests(&self) -> impl Iterator<Item = &Request> {
+        let first = self.rescheduling.as_ref().map_or(0, |own| own.first);
+        self.base.requests[first..].iter().chain(&self.base.requests[..first])
+    }
+
+    pub(crate) fn first_request(&self) -> Request {
+        self.requests().next().expect("an experiment has a request").clone()
+    }
+
+    pub(crate) fn identity(&self) -> Identity {
+        identify(self.requests(), self.schedule())
+    }
+
+    /// Returns the number that selects a shard. Experiments with the same references share it.
+    pub(crate) fn share(&self) -> u64 {
+        identify(self.base.requests.iter(), &Schedule::Survey)
+    }
+
     pub(crate) fn experiment(&self) -> Experiment {
         match &self.rescheduling {
             Some(rescheduling) => rescheduling.apply(&self.base),
@@ -78,10 +121,38 @@ impl Entry {
     }
 }
 
+/// The operations of a scenario, and what follows from their declarations.
+pub(crate) struct Operations {
+    pub(crate) config: Config,
+    pub(crate) roster: Roster,
+    pub(crate) volatile: Vec<String>,
+    reads: Vec<String>,
+    /// The reads that address a single resource.
+    resource_reads: BTreeSet<String>,
+}
+
+impl Operations {
+    pub(crate) fn new(config: Config, roster: Roster, volatile: Vec<String>) -> Operations {
+        let reads =
+            Vec::from_iter(list_usable(&config).filter(|own| is_read(&config, own)).cloned());
+        let has_target = |read: &&String| !list_targets(&config, read).is_empty();
+        let resource_reads = reads.iter().filter(has_target).cloned().collect();
+        Operations { config, roster, volatile, reads, resource_reads }
+    }
+}
+
 pub(crate) struct Planning<'a> {
-    pub(crate) config: &'a Config,
-    pub(crate) roster: &'a Roster,
+    pub(crate) operations: &'a Operations,
+    /// The surveys so far. A kind may use only those of its requests' operations and their setup.
     pub(crate) surveyed: &'a [Surveyed],
+}
+
+impl Deref for Planning<'_> {
+    type Target = Operations;
+
+    fn deref(&self) -> &Operations {
+        self.operations
+    }
 }
 
 impl Planning<'_> {
@@ -93,7 +164,11 @@ impl Planning<'_> {
         reads: Vec<String>,
     ) -> Experiment {
         let names = Vec::from_iter(requests.iter().map(|request| request.operation.as_str()));
-        Experiment::new(self.config.list_setup(&names), requests, schedule, reads)
+        let setup = self.config.list_setup(&names);
+        Experiment {
+            volatile: self.volatile.clone(),
+            ..Experiment::new(setup, requests, schedule, reads)
+        }
     }
 
     pub(crate) fn surveys_of(&self, operation: &str) -> impl Iterator<Item = &Surveyed> {
@@ -101,13 +176,13 @@ impl Planning<'_> {
     }
 
     pub(crate) fn list_all_reads(&self) -> Vec<String> {
-        list_usable(self.config).filter(|name| is_read(self.config, name)).cloned().collect()
+        self.reads.clone()
     }
 
     /// Returns the reads of single resources, and those that the operations or their setup change.
     /// If the survey has seen no effect of one of the operations, returns every read.
     pub(crate) fn list_reads(&self, operations: &[&str]) -> Vec<String> {
-        let (config, mut reads) = (self.config, self.list_all_reads());
+        let (config, mut reads) = (&self.config, self.list_all_reads());
         let has_unknown_effect = |name: &&str| {
             !is_read(config, name) && self.surveys_of(name).all(|own| own.survey.changed.is_empty())
         };
@@ -118,7 +193,7 @@ impl Planning<'_> {
         let involved = operations.iter().copied().chain(setup.iter().map(String::as_str));
         let surveys = Vec::from_iter(involved.flat_map(|name| self.surveys_of(name)));
         reads.retain(|read| {
-            !list_targets(config, read).is_empty()
+            self.resource_reads.contains(read)
                 || surveys.iter().any(|surveyed| surveyed.survey.changed.contains(read))
         });
         reads

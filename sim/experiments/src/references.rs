@@ -33,6 +33,8 @@ pub(crate) enum Variation {
     Paused,
     /// The boot has another seed and date, which changes random values.
     Reseeded,
+    /// The run ends by repeating a write, as experiments do.
+    RepeatedWrite,
     /// Every replica is read.
     Replicas,
 }
@@ -43,7 +45,8 @@ impl Variation {
         let find = |client: &u32| experiment.requests.iter().find(|own| own.client == *client);
         let requests = order.iter().filter_map(find).cloned().collect();
         let schedule = Schedule::Reference(self.clone());
-        let mut plan = Experiment { requests, schedule, ..experiment.clone() }.to_plan(base);
+        let mut plan =
+            Experiment { requests, schedule, failure: None, ..experiment.clone() }.to_plan(base);
         if *self == Variation::Reseeded {
             plan.seed = plan.seed.wrapping_add(SEED_STEP);
             plan.clocks.offset.low += CLOCK_STEP;

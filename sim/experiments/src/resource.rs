@@ -6,13 +6,34 @@ use crate::{Masks, Reply, Trial};
 use serde_json::Value;
 use squall_config::programs::{Argument, Config, plain_text};
 
-/// Returns the observations of the resource of a trial's only request, which is an `operation`. Of
-/// other reads, only the list items with the resource's id remain.
-pub(crate) fn select(config: &Config, masks: &Masks, operation: &str, trial: &Trial) -> State {
-    let (write, mut state) = (&trial.replies[&0], trial.state.clone());
-    let mut ids = Vec::from_iter(write.location.clone());
-    add_scalars(&write.body, &mut ids);
-    ids.extend(write.args.values().map(plain_text));
+/// The resource of one call.
+pub(crate) struct Resource<'a> {
+    pub(crate) operation: &'a str,
+    pub(crate) write: &'a Reply,
+    /// The labels of the call, and of those whose resources it addresses.
+    pub(crate) labels: &'a [String],
+}
+
+impl Resource<'_> {
+    /// Returns the arguments of the call, and the scalars of its response.
+    pub(crate) fn list_values(&self) -> Vec<String> {
+        let mut values = Vec::from_iter(self.write.location.clone());
+        add_scalars(&self.write.body, &mut values);
+        values.extend(self.write.args.values().map(plain_text));
+        values
+    }
+}
+
+/// Returns a trial's observations of a resource. Of other reads, only the list items with the
+/// resource's id remain.
+pub(crate) fn select(
+    config: &Config,
+    masks: &Masks,
+    resource: &Resource<'_>,
+    trial: &Trial,
+) -> State {
+    let Resource { operation, write, labels } = *resource;
+    let (ids, mut state) = (resource.list_values(), trial.state.clone());
     let kinds = &config.operations[operation].args;
     let names = write
         .args
@@ -28,7 +49,7 @@ pub(crate) fn select(config: &Config, masks: &Masks, operation: &str, trial: &Tr
         names.contains(&value) || masks.is_masked(field) && ids.contains(&plain_text(value))
     };
     state.retain(|key, read| {
-        if trial.addressed.contains(&key.resource) || has_same_address(read, write, trial) {
+        if labels.contains(&key.resource) || has_same_address(read, write, trial) {
             return true;
         }
         retain_items(masks, &key.operation, &mut read.body, &is_id);

@@ -5,8 +5,11 @@ use crate::experiment::Request;
 use crate::kinds::{Role, Schedule};
 use crate::operations::{is_read, list_targets};
 use crate::references::Variation;
-use crate::trial::{Key, State};
-use crate::{Action, Call, Experiment, Masks, Point, Reply, Step, System, Trial, Watch, replicas};
+use crate::trial::{ACCEPTED, Key, State, TOO_MANY_REQUESTS};
+use crate::{
+    Action, Call, CallRecord, Experiment, Masks, Point, Reply, Step, System, Trial, Watch,
+};
+use crate::{hangs, replicas};
 use squall_config::programs::Config;
 use squall_engine::ids::Time;
 use squall_engine::units::Span;
@@ -21,6 +24,8 @@ const START_MAX: Span = Span::secs(600);
 /// The numbers from which the unique values of the requests and of a repetition begin.
 const REQUEST_NUMBERS: u64 = 500;
 const REPETITION_NUMBERS: u64 = 1_000;
+/// The [`Request::values`] of the write that is repeated at the end. No other request has them.
+const REPEATED_VALUES: u8 = 2;
 
 /// What a run does after its workload.
 pub struct Task {
@@ -80,11 +85,14 @@ pub fn run_script(task: &Task, system: &mut dyn System) -> Trial {
     let mut caller: ScriptCaller<'_> = Caller::new(system, &task.config);
     caller.records = records;
     caller.keys = task.keys;
+    caller.is_revised = task.experiment.as_ref().is_some_and(Experiment::is_revised);
     let mut trial = Trial::default();
     if let Some(experiment) = &task.experiment {
         let extra = if experiment.reads_late { task.recovers_within } else { Span::ZERO };
         let wait = task.config.compare.wait.unwrap_or(DEFAULT_WAIT) + extra;
-        trial.setup_error = Script { caller: &mut caller, experiment, wait }.run(&mut trial).err();
+        let recovers_within = task.recovers_within;
+        let mut script = Script { caller: &mut caller, experiment, wait, recovers_within };
+        trial.setup_error = script.run(&mut trial).err();
     }
     if let Some(masks) = &task.replica_fields {
         trial.replicas = replicas::compare(&mut caller, masks, task.recovers_within);
@@ -96,6 +104,7 @@ struct Script<'a, 'c> {
     caller: &'a mut ScriptCaller<'c>,
     experiment: &'a Experiment,
     wait: Span,
+    recovers_within: Span,
 }
 
 fn describe_failure(reply: &Reply) -> String {
@@ -126,13 +135,10 @@ impl Script<'_, '_> {
 
     fn run_round(&mut self, trial: &mut Trial) -> Result<(), String> {
         let first_number = u64::from(self.caller.keys) * REPETITION_NUMBERS;
-        self.set_up(first_number)?;
+        self.set_up(first_number, trial)?;
         let mut calls = Vec::new();
-        for request in self.experiment.requests.clone() {
-            let Request { operation, client, replica, values, args, body, .. } = request;
-            let number = first_number + REQUEST_NUMBERS + u64::from(values);
-            let call = self.caller.new_call(&operation, number);
-            calls.push(self.caller.fill(Call { client, replica, args, body, ..call }, 0)?);
+        for request in &self.experiment.requests {
+            calls.push(self.to_call(request.clone(), first_number)?);
         }
         self.caller.retries = 0;
         let performance = match self.experiment.schedule.role() {
@@ -149,12 +155,49 @@ impl Script<'_, '_> {
             self.record_request(call, reply, label, trial);
         }
         if !self.experiment.reads.is_empty() {
-            self.observe(&mut trial.state);
+            self.observe(trial);
+        }
+        if let Some(write) = self.choose_repeated_write() {
+            let call = self.to_call(Request { values: REPEATED_VALUES, ..write }, first_number)?;
+            trial.hang = hangs::probe(self.caller, &call, self.recovers_within);
         }
         Ok(())
     }
 
-    fn set_up(&mut self, first_number: u64) -> Result<(), String> {
+    fn to_call(&self, request: Request, first_number: u64) -> Result<Call, String> {
+        let Request { operation, client, replica, values, args, body, .. } = request;
+        let number = first_number + REQUEST_NUMBERS + u64::from(values);
+        let call = self.caller.new_call(&operation, number);
+        self.caller.fill(Call { client, replica, args, body, ..call }, 0)
+    }
+
+    /// Returns the write of the highest client, if this run ends by repeating one.
+    fn choose_repeated_write(&self) -> Option<Request> {
+        let is_wanted = match self.experiment.schedule.role() {
+            Role::Survey => false,
+            Role::Reference(variation) => *variation == Variation::RepeatedWrite,
+            // The repetition with late reads is judged only by its data.
+            Role::Experiment(_) => self.experiment.is_revised() && !self.experiment.reads_late,
+        };
+        if !is_wanted || self.recovers_within == Span::ZERO {
+            return None;
+        }
+        let requests = self.experiment.requests.iter();
+        let writes = requests.filter(|own| !is_read(self.caller.config, &own.operation));
+        writes.max_by_key(|write| write.client).cloned()
+    }
+
+    /// Returns true if the data of a call, and all data that it belongs to, must survive a fault.
+    fn is_durable(&self, record: &CallRecord) -> bool {
+        let ancestors = record.call.ancestors.iter().map(|index| &self.caller.records[*index]);
+        self.experiment.is_revised()
+            && !is_read(self.caller.config, &record.call.operation)
+            && ancestors.chain([record]).all(|CallRecord { call, reply, .. }| {
+                reply.status != ACCEPTED && !self.experiment.volatile.contains(&call.operation)
+            })
+    }
+
+    fn set_up(&mut self, first_number: u64, trial: &mut Trial) -> Result<(), String> {
         self.caller.log_in(SESSION).map_err(|reply| describe_failure(&reply))?;
         for (number, name) in (first_number..).zip(&self.experiment.setup) {
             let call = self.caller.fill(self.caller.new_call(name, number), 0)?;
@@ -163,6 +206,8 @@ impl Script<'_, '_> {
                 return Err(describe_failure(&reply));
             }
             self.caller.record(call, &reply, format!("setup {number}"));
+            let record = self.caller.records.last().filter(|record| self.is_durable(record));
+            trial.durable_setup.extend(record.cloned());
         }
         Ok(())
     }
@@ -191,7 +236,18 @@ impl Script<'_, '_> {
         self.caller.record(call, &reply, label);
     }
 
-    fn observe(&mut self, state: &mut State) {
+    fn observe(&mut self, trial: &mut Trial) {
+        self.read_and_finish(&mut trial.state);
+        if self.experiment.is_revised() {
+            // A rate limit says nothing about the data.
+            let count = trial.state.len();
+            trial.state.retain(|_, read| read.status != TOO_MANY_REQUESTS);
+            trial.limited_reads = count - trial.state.len();
+        }
+    }
+
+    /// Sends the reads. If there is a `compare.finally`, sends that, and then the reads again.
+    fn read_and_finish(&mut self, state: &mut State) {
         if self.experiment.reconnects {
             self.caller.recover();
             self.caller.system.log_out(SESSION);

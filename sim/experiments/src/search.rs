@@ -1,114 +1,358 @@
-//! Lists the experiments of a scenario, in the order in which they run.
+//! Plans the experiments of a scenario while they run.
 //!
-//! Each write is first paired with itself. A survey then sends each request alone, and all later
-//! experiments follow from its results.
+//! An operation's experiments are planned once it and its setup have been surveyed, and depend on
+//! no other survey. So each is the same whatever the order of the results, the jobs or the shards.
 
 use crate::control_plans::without_load;
 use crate::experiment::Request;
+use crate::history::{History, Identity};
 use crate::kinds::{KINDS, Name};
 use crate::operations::{is_read, list_usable};
-use crate::planning::{Entry, Planning, Surveyed};
+use crate::planning::{Entry, Operations, Planning, Surveyed};
+use crate::queue::Queue;
+use crate::summary::Covered;
 use crate::survey::{self, Survey};
-use crate::{Class, Summary};
+use crate::{Class, Experiment, Summary};
 use squall_config::programs::Config;
+use squall_engine::digest::FixedHasher;
 use squall_engine::plan::Plan;
-use squall_engine::run::Outcome;
+use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Roster;
-use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use squall_engine::sim::Comparison;
+use squall_engine::subject::{PlanKey, ProgramPlan};
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::Hasher;
+use std::sync::Arc;
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+/// Which experiments a search has.
+#[derive(Clone, Debug, Default)]
+pub struct Selection {
+    /// The operations that experiments may send. If this is empty, they may send all.
+    pub only: Vec<String>,
+    /// The operations whose data may be lost in a fault.
+    pub volatile: Vec<String>,
+    /// The index of this search from 0, and the number of searches that share the experiments.
+    pub shard: Option<(u64, u64)>,
+}
+
+/// Why a scenario has no experiments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lack {
+    Operations,
+    Reads,
+    Writes,
+}
+
+/// Identifies a running experiment, until its outcome is recorded.
+pub struct Ticket {
+    identity: Identity,
+    experiment: Experiment,
+    /// Whether this is a finding of an earlier search, and not a planned experiment.
+    is_repetition: bool,
+}
+
+pub enum Next {
+    Run(Box<(Ticket, Plan)>),
+    /// The remaining experiments depend on surveys that are running.
+    Wait,
+    Done,
+}
+
+/// What a search needs to know of a run's outcome.
+pub(crate) struct RunResult {
+    pub(crate) has_passed: bool,
+    /// The signature and the cause of the violation.
+    pub(crate) violation: Option<String>,
+    pub(crate) comparison: Comparison,
+    pub(crate) is_effective: bool,
+}
+
+/// An experiment of this shard, whether it has run or not.
+struct Planned {
+    identity: Identity,
+    kind: Name,
+    base: Arc<Experiment>,
+}
+
+/// An operation whose experiments have not been planned yet.
+struct Unplanned {
+    name: String,
+    setup: Vec<String>,
 }
 
 pub struct Search {
     base: Plan,
-    config: Config,
-    roster: Roster,
-    entries: Vec<(Name, Entry)>,
-    /// The results of the survey, by the index of their entry.
-    surveys: Mutex<BTreeMap<usize, Survey>>,
-    summary: Mutex<Summary>,
+    operations: Operations,
+    shard: Option<(u64, u64)>,
+    history: History,
+    queue: Queue,
+    planned: Vec<Planned>,
+    /// The findings of earlier searches that are yet to be repeated.
+    repetitions: Vec<Experiment>,
+    /// The number of earlier findings that the scenario can no longer repeat.
+    invalid_findings: usize,
+    /// The surveys of each operation.
+    surveys: BTreeMap<String, Vec<(Identity, Request)>>,
+    /// The surveys that are waiting or running.
+    open_surveys: BTreeSet<Identity>,
+    unplanned: Vec<Unplanned>,
+    /// The requests of the operations that have been planned.
+    surveyed: Vec<Surveyed>,
+    summary: Summary,
+}
+
+pub(crate) fn hash(text: &str) -> u64 {
+    let mut hasher = FixedHasher::new();
+    hasher.write(text.as_bytes());
+    hasher.finish()
+}
+
+/// Returns a hash of everything in a plan that can change the result of an experiment.
+fn identify_programs(base: &Plan, volatile: &[String]) -> String {
+    let mut plan = Plan { name: String::new(), ..base.clone() };
+    ProgramPlan(&mut plan).remove(&[PlanKey::Host, PlanKey::FilesFrom]);
+    plan.workload.mix.clear();
+    let text = serde_json::json!([plan, volatile, env!("CARGO_PKG_VERSION")]).to_string();
+    format!("{:016x}", hash(&text))
 }
 
 impl Search {
-    /// Plans the survey of a scenario's plan, or says what the scenario lacks.
-    pub fn new(plan: &Plan) -> Result<Search, String> {
+    /// Plans the surveys of a scenario's plan. The search continues from `history`.
+    pub fn new(plan: &Plan, selection: Selection, mut history: History) -> Result<Search, Lack> {
         let config = Config::of_plan(plan).filter(|config| !config.operations.is_empty());
-        let config = config.ok_or("real programs with `--api` or `config.operations`")?;
-        let (reads, writes): (Vec<_>, Vec<_>) =
-            list_usable(&config).partition(|name| is_read(&config, name));
-        if reads.is_empty() {
-            return Err("an operation that reads: a `GET`, or one in `config.compare.reads`".into());
+        let config = config.ok_or(Lack::Operations)?;
+        let is_selected =
+            |name: &&String| selection.only.is_empty() || selection.only.contains(name);
+        let (reads, writes): (Vec<_>, Vec<_>) = list_usable(&config)
+            .filter(is_selected)
+            .cloned()
+            .partition(|own| is_read(&config, own));
+        if !list_usable(&config).any(|name| is_read(&config, name)) {
+            return Err(Lack::Reads);
         } else if writes.is_empty() {
-            return Err("an operation that writes".into());
+            return Err(Lack::Writes);
         }
-        let (base, mut entries) = (without_load(plan), Vec::new());
+        let base = without_load(plan);
+        history.begin(identify_programs(&base, &selection.volatile));
         let roster = Roster::new(&base.cluster, &[]);
-        let planning = Planning { config: &config, roster: &roster, surveyed: &[] };
-        for kind in KINDS {
-            let listed = writes.iter().flat_map(|name| (kind.for_operation)(&planning, name));
-            entries.extend(listed.map(|entry| ((kind.name)(), entry)));
-        }
-        let surveys = writes.iter().chain(&reads).flat_map(|name| survey::list(&planning, name));
-        entries.extend(surveys.map(|entry| (survey::NAME, entry)));
-        let (surveys, summary) = Default::default();
-        let mut search = Search { base, config, roster, entries: Vec::new(), surveys, summary };
-        search.append(entries);
+        let mut search = Search {
+            operations: Operations::new(config, roster, selection.volatile),
+            base,
+            shard: selection.shard,
+            history,
+            queue: Queue::default(),
+            planned: Vec::new(),
+            repetitions: Vec::new(),
+            invalid_findings: 0,
+            surveys: BTreeMap::new(),
+            open_surveys: BTreeSet::new(),
+            unplanned: Vec::new(),
+            surveyed: Vec::new(),
+            summary: Summary::default(),
+        };
+        search.plan_surveys(&writes, &reads);
+        search.plan_repetitions();
+        search.plan_surveyed();
         Ok(search)
     }
 
-    fn append(&mut self, mut entries: Vec<(Name, Entry)>) {
-        entries.sort_by_key(|(_, entry)| (entry.stage, entry.rank));
-        for (kind, _) in &entries {
-            lock(&self.summary).counts.of(*kind).planned += 1;
+    /// Plans the surveys, each operation's after those of its setup, and what needs no survey.
+    fn plan_surveys(&mut self, writes: &[String], reads: &[String]) {
+        let planning = Planning { operations: &self.operations, surveyed: &[] };
+        let mut entries = Vec::new();
+        for name in writes.iter().chain(reads) {
+            let mut setup = planning.config.list_setup(&[name]);
+            setup.retain(|source| writes.contains(source) || reads.contains(source));
+            for operation in setup.iter().chain([name]) {
+                if !self.surveys.contains_key(operation) {
+                    let surveys = survey::list(&planning, operation);
+                    let to_request = |entry: &Entry| (entry.identity(), entry.first_request());
+                    self.surveys
+                        .insert(operation.clone(), surveys.iter().map(to_request).collect());
+                    entries.extend(surveys);
+                }
+            }
+            self.unplanned.push(Unplanned { name: name.clone(), setup });
         }
-        self.entries.extend(entries);
+        for kind in KINDS {
+            entries.extend(writes.iter().flat_map(|name| (kind.for_operation)(&planning, name)));
+        }
+        self.add(entries);
     }
 
-    /// Returns the number of runs that have been planned so far.
-    pub fn count(&self) -> usize {
-        self.entries.len()
+    fn plan_repetitions(&mut self) {
+        let Operations { config, roster, .. } = &self.operations;
+        for experiment in self.history.findings.values() {
+            if experiment.validate(config, roster).is_err() {
+                self.invalid_findings += 1;
+            } else if experiment
+                .requests
+                .iter()
+                .all(|own| self.surveys.contains_key(&own.operation))
+            {
+                let volatile = self.operations.volatile.clone();
+                self.repetitions.push(Experiment { volatile, ..experiment.clone() });
+            }
+        }
     }
 
-    pub fn plan(&self, index: usize) -> Option<Plan> {
-        let (_, entry) = self.entries.get(index)?;
-        Some(entry.experiment().to_plan(&self.base))
+    fn add(&mut self, entries: Vec<Entry>) {
+        for entry in entries {
+            let (identity, kind) = (entry.identity(), entry.kind());
+            let is_due = if kind == survey::NAME {
+                !self.history.surveys.contains_key(&identity) && self.open_surveys.insert(identity)
+            } else if self.shard.is_some_and(|(index, count)| entry.share() % count != index) {
+                continue;
+            } else {
+                self.history.is_complete || !self.history.covers(identity)
+            };
+            self.planned.push(Planned { identity, kind, base: entry.base().clone() });
+            if is_due {
+                self.queue.push(identity, entry, self.history.last_tried(identity));
+            }
+        }
     }
 
-    pub fn record(&self, index: usize, outcome: &Outcome) {
-        let (kind, entry) = &self.entries[index];
-        lock(&self.surveys).extend(Survey::of_outcome(outcome).map(|survey| (index, survey)));
-        lock(&self.summary).add(*kind, &entry.experiment().name(), outcome);
+    /// Plans the experiments of each operation for which the surveys have now ended.
+    fn plan_surveyed(&mut self) {
+        let has_ended = |name: &String| {
+            self.surveys[name].iter().all(|(identity, _)| !self.open_surveys.contains(identity))
+        };
+        let is_ready = |Unplanned { name, setup }: &mut Unplanned| {
+            has_ended(name) && setup.iter().all(has_ended)
+        };
+        let ready = Vec::from_iter(self.unplanned.extract_if(.., is_ready));
+        let first_new = self.surveyed.len();
+        for Unplanned { name, .. } in ready {
+            for (index, (identity, request)) in self.surveys[&name].iter().enumerate() {
+                let Some(survey) = self.history.surveys.get(identity).cloned() else { continue };
+                let succeeds = survey.class == Class::Succeeded;
+                let request = Request { succeeds, ..request.clone() };
+                let position = (is_read(&self.operations.config, &name), name.clone(), index);
+                self.surveyed.push(Surveyed { request, survey, position });
+            }
+        }
+        let planning = Planning { operations: &self.operations, surveyed: &self.surveyed };
+        let mut entries = Vec::new();
+        for (index, new) in self.surveyed.iter().enumerate().skip(first_new) {
+            let partners = self.surveyed[..=index].iter().filter(|other| other.can_be_paired());
+            for other in partners.filter(|_| new.can_be_paired()) {
+                let pair = if other.position <= new.position { [other, new] } else { [new, other] };
+                entries.extend(KINDS.iter().flat_map(|kind| (kind.for_pair)(&planning, pair)));
+            }
+            entries.extend(KINDS.iter().flat_map(|kind| (kind.for_request)(&planning, new)));
+        }
+        self.add(entries);
+    }
+
+    /// Returns the next experiment. The findings of earlier searches come first.
+    pub fn start_next(&mut self) -> Next {
+        let repetition = self.repetitions.pop().map(|experiment| Ticket {
+            identity: experiment.identity(),
+            experiment,
+            is_repetition: true,
+        });
+        match repetition.or_else(|| self.pop_planned()) {
+            Some(ticket) => {
+                let plan = ticket.experiment.to_plan(&self.base);
+                Next::Run((ticket, plan).into())
+            }
+            None if self.open_surveys.is_empty() => Next::Done,
+            None => Next::Wait,
+        }
+    }
+
+    fn pop_planned(&mut self) -> Option<Ticket> {
+        loop {
+            let (identity, entry) = self.queue.pop()?;
+            if self.open_surveys.contains(&identity) || !self.history.has_just_tried(identity) {
+                let experiment = entry.experiment();
+                return Some(Ticket { identity, experiment, is_repetition: false });
+            }
+        }
+    }
+
+    pub fn record(&mut self, ticket: Ticket, outcome: &Outcome) {
+        let observations = outcome.stats.observations();
+        let cause = outcome.cause.as_deref().unwrap_or_default();
+        let result = RunResult {
+            has_passed: outcome.ending == Ending::Passed,
+            violation: outcome.violation().map(|own| format!("{} {cause}", own.signature())),
+            comparison: observations.comparison.unwrap_or_default(),
+            is_effective: observations.effective_experiments == Some(1),
+        };
+        self.record_result(ticket, &result);
+    }
+
+    pub(crate) fn record_result(&mut self, ticket: Ticket, result: &RunResult) {
+        let Ticket { identity, experiment, is_repetition } = ticket;
+        let RunResult { has_passed, violation, comparison, is_effective } = result;
+        let has_failed = !has_passed || comparison.warning.is_some();
+        self.summary.add(&experiment.name(), comparison, violation.is_some());
+        self.history.add(identity, has_failed);
+        self.history.has_compared |= is_effective;
+        if is_repetition {
+            self.history.findings.retain(|_, finding| finding.identity() != identity);
+        } else if self.open_surveys.remove(&identity) {
+            let survey = Survey::of_comparison(comparison);
+            self.history.surveys.extend(survey.map(|survey| (identity, survey)));
+            self.plan_surveyed();
+        }
+        if has_failed {
+            let field = comparison.differences.first().map(|[field, ..]| field);
+            let group =
+                serde_json::json!([violation, comparison.warning, field, experiment.name()]);
+            let key = format!("{:016x}", hash(&group.to_string()));
+            self.history.findings.entry(key).or_insert(experiment);
+        }
+    }
+
+    pub fn has_repetitions(&self) -> bool {
+        !self.repetitions.is_empty()
+    }
+
+    /// Returns the number of earlier findings whose operations or nodes the scenario now lacks.
+    pub fn invalid_findings(&self) -> usize {
+        self.invalid_findings
+    }
+
+    /// Returns what the next search continues from.
+    pub fn history(&self) -> History {
+        let is_complete = self.history.is_complete
+            || self.open_surveys.is_empty()
+                && self.planned.iter().all(|planned| self.history.covers(planned.identity));
+        let mut history = self.history.clone();
+        history.is_complete = is_complete;
+        history
     }
 
     pub fn summary(&self) -> Summary {
-        lock(&self.summary).clone()
+        let mut summary = self.summary.clone();
+        for Planned { identity, kind, .. } in &self.planned {
+            summary.counts.of(*kind).add(self.history.covers(*identity));
+        }
+        summary
     }
 
-    /// Plans the experiments. Call this once, after the survey.
-    pub fn extend(&mut self) {
-        let surveys = std::mem::take(&mut *lock(&self.surveys)).into_iter();
-        let surveyed = Vec::from_iter(surveys.map(|(index, survey)| {
-            let (_, entry) = &self.entries[index];
-            let request = entry.experiment().requests.swap_remove(0);
-            let succeeds = survey.class == Class::Succeeded;
-            Surveyed { request: Request { succeeds, ..request }, survey }
-        }));
-        let planning = Planning { config: &self.config, roster: &self.roster, surveyed: &surveyed };
-        // A request that fails alone may still succeed after another.
-        let is_useful = |own: &&Surveyed| own.request.is_plain() || !own.survey.changed.is_empty();
-        let (useful, mut entries) = (Vec::from_iter(surveyed.iter().filter(is_useful)), Vec::new());
-        for kind in KINDS {
-            let mut listed = Vec::new();
-            for (index, one) in useful.iter().enumerate() {
-                for other in &useful[index..] {
-                    listed.extend((kind.for_pair)(&planning, [one, other]));
-                }
-            }
-            listed.extend(surveyed.iter().flat_map(|own| (kind.for_request)(&planning, own)));
-            entries.extend(listed.into_iter().map(|entry| ((kind.name)(), entry)));
+    /// Returns what this search and the earlier ones with the same programs have covered.
+    pub fn covered(&self) -> Covered {
+        let mut covered = Covered {
+            is_surveyed: self.open_surveys.is_empty(),
+            has_compared: self.history.has_compared,
+            ..Covered::default()
+        };
+        for (name, surveys) in &self.surveys {
+            let results = surveys.iter().filter_map(|(own, _)| self.history.surveys.get(own));
+            let is_open = surveys.iter().any(|(own, _)| self.open_surveys.contains(own));
+            covered.add_operation(name, !is_read(&self.operations.config, name), results, is_open);
         }
-        self.append(entries);
+        for Planned { identity, kind, base } in &self.planned {
+            if *kind != survey::NAME {
+                let is_done = self.history.covers(*identity);
+                covered.earlier += u64::from(is_done && !self.history.has_just_tried(*identity));
+                covered.add_experiment(*kind, base, is_done);
+            }
+        }
+        covered
     }
 }

@@ -1,9 +1,10 @@
 //! Counts what a search has covered.
 
 use crate::kinds::{KINDS, Name};
-use crate::survey;
+use crate::survey::{self, Survey};
+use crate::{Class, Experiment};
 use serde::ser::{Serialize, SerializeMap, Serializer};
-use squall_engine::run::Outcome;
+use squall_engine::sim::Comparison;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Lists of operations and pairs, by what was seen.
@@ -21,10 +22,21 @@ pub struct Summary {
     pub warned: Notes,
 }
 
-#[derive(Clone, Copy, Debug, Default, serde::Serialize)]
+#[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Count {
     pub done: u64,
     pub planned: u64,
+}
+
+impl Count {
+    pub(crate) fn add(&mut self, is_done: bool) {
+        self.merge(Count { done: is_done.into(), planned: 1 });
+    }
+
+    pub fn merge(&mut self, other: Count) {
+        self.done = self.done.saturating_add(other.done);
+        self.planned = self.planned.saturating_add(other.planned);
+    }
 }
 
 /// The number of surveys, and then of the experiments of each kind.
@@ -61,13 +73,11 @@ impl Counts {
 }
 
 impl Summary {
-    /// Adds the outcome of an experiment with the given operations.
-    pub(crate) fn add(&mut self, kind: Name, operations: &str, outcome: &Outcome) {
-        let comparison = outcome.stats.observations().comparison.unwrap_or_default();
+    /// Adds the notes of an experiment with the given operations.
+    pub(crate) fn add(&mut self, operations: &str, comparison: &Comparison, has_failed: bool) {
         let add_note = |notes: &mut Notes, note: &String| {
             notes.entry(note.clone()).or_default().insert(operations.to_string());
         };
-        self.counts.of(kind).done += 1;
         if let Some(reason) = &comparison.vacuous {
             self.vacuous_runs += 1;
             add_note(&mut self.vacuous, reason);
@@ -76,8 +86,89 @@ impl Summary {
             add_note(&mut self.excused, excuse);
         }
         if let Some([field, ..]) = comparison.differences.first() {
-            let has_failed = outcome.violation().is_some();
             add_note(if has_failed { &mut self.failed } else { &mut self.warned }, field);
         }
+    }
+}
+
+/// What the searches with the same programs have covered. Summary files store this.
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
+pub struct Covered {
+    /// By kind, such as `holds`. Surveys do not count.
+    pub experiments: BTreeMap<String, Count>,
+    pub operations: BTreeMap<String, CoveredOperation>,
+    /// How many of the finished experiments ran only in earlier searches.
+    pub earlier: u64,
+    /// Whether all surveys have ended, so that no more experiments will be planned.
+    pub is_surveyed: bool,
+    /// Whether any experiment could have failed.
+    pub has_compared: bool,
+}
+
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
+pub struct CoveredOperation {
+    pub writes: bool,
+    /// Whether the operation has succeeded on its own, or `None` if that is still to be seen.
+    pub works: Option<bool>,
+    /// Whether some read shows the operation's effect.
+    pub is_read_back: bool,
+    pub experiments: BTreeMap<String, Count>,
+}
+
+fn merge_counts(sums: &mut BTreeMap<String, Count>, counts: &BTreeMap<String, Count>) {
+    for (kind, count) in counts {
+        sums.entry(kind.clone()).or_default().merge(*count);
+    }
+}
+
+impl Covered {
+    pub(crate) fn add_operation<'s>(
+        &mut self,
+        name: &str,
+        writes: bool,
+        surveys: impl Iterator<Item = &'s Survey>,
+        has_open_surveys: bool,
+    ) {
+        let works = (!has_open_surveys).then_some(false);
+        let mut operation = CoveredOperation { writes, works, ..CoveredOperation::default() };
+        for survey in surveys.filter(|survey| survey.class == Class::Succeeded) {
+            operation.works = Some(true);
+            operation.is_read_back |= !survey.changed.is_empty();
+        }
+        self.operations.insert(name.to_string(), operation);
+    }
+
+    pub(crate) fn add_experiment(&mut self, kind: Name, experiment: &Experiment, is_done: bool) {
+        let add_to = |counts: &mut BTreeMap<String, Count>| {
+            counts.entry(kind.key.to_string()).or_default().add(is_done);
+        };
+        add_to(&mut self.experiments);
+        for name in BTreeSet::from_iter(experiment.requests.iter().map(|own| &own.operation)) {
+            add_to(&mut self.operations.entry(name.clone()).or_default().experiments);
+        }
+    }
+
+    /// Returns the number of experiments of all kinds.
+    pub fn total(&self) -> Count {
+        let mut total = Count::default();
+        self.experiments.values().for_each(|count| total.merge(*count));
+        total
+    }
+
+    /// Adds what another shard has covered.
+    pub fn merge(&mut self, other: &Covered) {
+        merge_counts(&mut self.experiments, &other.experiments);
+        for (name, more) in &other.operations {
+            let operation = self.operations.entry(name.clone()).or_default();
+            operation.writes |= more.writes;
+            operation.works = operation.works.max(more.works);
+            operation.is_read_back |= more.is_read_back;
+            merge_counts(&mut operation.experiments, &more.experiments);
+        }
+        self.earlier = self.earlier.saturating_add(other.earlier);
+        self.is_surveyed &= other.is_surveyed;
+        self.has_compared |= other.has_compared;
     }
 }

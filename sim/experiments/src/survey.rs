@@ -8,7 +8,7 @@ use crate::planning::{Entry, Planning, Stage};
 use crate::references::Variation;
 use crate::{Class, Point, Trial, Verdict, requests};
 use serde::{Deserialize, Serialize};
-use squall_engine::run::Outcome;
+use squall_engine::sim::Comparison;
 use squall_engine::subject::PlanError;
 use std::collections::BTreeSet;
 
@@ -50,7 +50,8 @@ pub(crate) struct Survey {
 /// Lists the surveys of an operation: its valid requests, and one that is likely to be rejected.
 pub(crate) fn list(planning: &Planning<'_>, name: &str) -> Vec<Entry> {
     let operation = &planning.config.operations[name];
-    let reads = if is_read(planning.config, name) { Vec::new() } else { planning.list_all_reads() };
+    let reads =
+        if is_read(&planning.config, name) { Vec::new() } else { planning.list_all_reads() };
     let to_entry = |request, reads| {
         let experiment = planning.new_experiment(vec![request], Schedule::Survey, reads);
         Entry::new(Stage::Survey, 0, experiment)
@@ -110,8 +111,8 @@ impl Survey {
 
     /// Returns the survey that [`evaluate`] has stored. An outcome has it as JSON, because outcomes
     /// also come from other processes, and the engine cannot name this type.
-    pub(crate) fn of_outcome(outcome: &Outcome) -> Option<Survey> {
-        Survey::deserialize(&outcome.stats.observations().comparison?.survey).ok()
+    pub(crate) fn of_comparison(comparison: &Comparison) -> Option<Survey> {
+        Survey::deserialize(&comparison.survey).ok()
     }
 
     /// Returns the points of holds, in the order in which they are tried.

@@ -1,15 +1,18 @@
 //! What a script has observed in one run.
 
+use crate::hangs::Hang;
 use crate::kinds::Order;
-use crate::{Step, Verdict};
+use crate::{CallRecord, Step, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use squall_config::programs::select_result;
 use squall_engine::ids::EventId;
+use squall_engine::units::Span;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The status of a request whose work may still be in progress.
 pub(crate) const ACCEPTED: u16 = 202;
+pub(crate) const TOO_MANY_REQUESTS: u16 = 429;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Class {
@@ -35,6 +38,8 @@ pub struct Reply {
     pub summary: String,
     /// Whether nothing listened on the server's port.
     pub was_refused: bool,
+    /// The value of the header `Retry-After`.
+    pub retry_after: Option<Span>,
     /// The request, such as `PATCH /items/1`.
     pub request: String,
     pub args: Map<String, Value>,
@@ -102,6 +107,12 @@ pub struct Trial {
     pub(crate) arguments: BTreeSet<String>,
     /// The labels of the first request, and of the calls whose resources it addresses.
     pub(crate) addressed: Vec<String>,
+    /// The calls of the setup whose data must survive a fault.
+    pub(crate) durable_setup: Vec<CallRecord>,
+    /// How many reads are missing from `state`, because they stayed rate-limited.
+    pub(crate) limited_reads: usize,
+    /// The write that was repeated at the end, if it got no response.
+    pub(crate) hang: Option<Hang>,
     /// The result of the comparison of replicas.
     pub(crate) replicas: Verdict,
 }

@@ -3,6 +3,7 @@
 use crate::Experiment;
 use crate::experiment::Request;
 use crate::kinds::{Role, Schedule};
+use crate::recorded_failure::RecordedFailure;
 use crate::survey::Survey;
 use squall_config::programs::Config;
 use squall_engine::plan::Plan;
@@ -10,9 +11,17 @@ use squall_engine::run::Outcome;
 
 /// Runs the plan of an experiment, and then its requests on every other schedule of the same kind.
 /// Stops when `run` returns `None`.
-pub fn vary(plan: &Plan, run: &mut dyn FnMut(Plan) -> Option<Outcome>) -> Option<()> {
-    let (own, config) = (Experiment::of_plan(plan)?, Config::of_plan(plan)?);
-    run(plan.clone())?;
+/// `field` is the cause that the repro has stored, if it has one.
+pub fn vary(
+    plan: &Plan,
+    field: Option<&str>,
+    run: &mut dyn FnMut(Plan) -> Option<Outcome>,
+) -> Option<()> {
+    let (mut own, config) = (Experiment::of_plan(plan)?, Config::of_plan(plan)?);
+    // The cause of a difference in statuses is the experiment's name.
+    let field = field.filter(|field| !own.is_revised() && *field != own.name());
+    own.failure.get_or_insert(RecordedFailure::of_field(field));
+    run(own.to_plan(plan))?;
     let mut surveys = Vec::new();
     for request in &own.requests {
         let survey = Experiment {
@@ -20,9 +29,11 @@ pub fn vary(plan: &Plan, run: &mut dyn FnMut(Plan) -> Option<Outcome>) -> Option
             requests: vec![Request { client: 0, ..request.clone() }],
             schedule: Schedule::Survey,
             reads: Vec::new(),
+            failure: None,
             ..own.clone()
         };
-        surveys.push(Survey::of_outcome(&run(survey.to_plan(plan))?)?);
+        let comparison = run(survey.to_plan(plan))?.stats.observations().comparison?;
+        surveys.push(Survey::of_comparison(&comparison)?);
     }
     let Role::Experiment(kind) = own.schedule.role() else { return Some(()) };
     for variant in kind.list_variants(&own, &surveys) {

@@ -17,6 +17,8 @@ pub struct Verdict {
     /// Whether the comparison could have failed.
     pub is_effective: bool,
     pub failure: Option<Failure>,
+    /// Whether `failure` is the warning that the plan of a repro has recorded, and so fails with.
+    pub is_recorded_warning: bool,
     /// Why there is no verdict.
     pub undecided: Option<String>,
 }
@@ -108,12 +110,16 @@ pub(crate) fn list_steps(trial: &Trial) -> Comparison {
     Comparison { requests: requests.collect(), steps, ..Comparison::default() }
 }
 
-/// Describes a trial's requests, and its first difference from the sequential run `order`.
-pub(crate) fn describe(trial: &Trial, order: &[u32], first: &Difference) -> String {
+pub(crate) fn describe_replies(trial: &Trial) -> String {
     let replies = trial.replies.iter().map(|(client, reply)| {
         format!("{} (`{}`) got {}", letter(*client), reply.request, reply.describe_status())
     });
-    let mut text = Vec::from_iter(replies).join(" and ");
+    Vec::from_iter(replies).join(" and ")
+}
+
+/// Describes a trial's requests, and its first difference from the sequential run `order`.
+pub(crate) fn describe(trial: &Trial, order: &[u32], first: &Difference) -> String {
+    let mut text = describe_replies(trial);
     if !first.is_status() {
         text += &format!(", and then {}", first.describe());
     }

@@ -20,6 +20,8 @@ pub use export::{Format, export};
 pub use findings::{FailureRate, FailureRateJump, Findings, Necessity, RemovalTrial, StoryStep};
 pub use html::render_html;
 pub use html::sweep_index::{GroupReport, render_sweep_index};
+#[doc(hidden)]
+pub use html::sweep_index::{TestOverview, render_test_index};
 pub use lane_labels::abbreviate_names;
 pub use recording::read::{ReadError, read_trace};
 pub use recording::status::NodeStatus;

@@ -3,7 +3,7 @@
 use super::Project;
 use std::fs;
 
-const STOCK: &str = include_str!("stock.toml");
+pub(super) const STOCK: &str = include_str!("stock.toml");
 const PAIRS: &str = "sweep it.toml --strategy pairs --jobs 1";
 /// Each bug of `deploy.py`, the program that has it, and the symptom.
 const ROLLOUT_BUGS: [(&str, &str, &str); 4] = [
@@ -13,7 +13,7 @@ const ROLLOUT_BUGS: [(&str, &str, &str); 4] = [
     ("format", "web", "5xx from the old version"),
 ];
 
-fn project(name: &str, scenario: &str) -> Project {
+pub(super) fn project(name: &str, scenario: &str) -> Project {
     let project = Project::new(name, scenario);
     for (file, text) in
         [("stock.py", include_str!("stock.py")), ("deploy.py", include_str!("deploy.py"))]

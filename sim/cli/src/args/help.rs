@@ -7,8 +7,8 @@ use crate::output::formatting::wrap_words;
 pub(super) const INTRODUCTION: &str = "\
 squall runs a distributed system under seeded faults, and replays what fails.
 
-A Compose project: does it recover from crashes and partitions?
-    squall run compose.yaml --seeds 20
+A service: find its races, lost writes and outages
+    squall test compose.yaml --api openapi.yaml
 
 Your existing tests: find their races, and replay them
     go test -exec 'squall exec --for 1m' ./...
@@ -19,7 +19,7 @@ A protocol in Rust: start from a crate with a test
 `squall --help` lists all commands, and `squall help guide` has the tutorials.";
 
 const GROUPS: [(&str, &[&str]); 4] = [
-    ("Find failures", &["new", "run", "exec", "sweep", "merge", "maelstrom", "check"]),
+    ("Find failures", &["new", "test", "run", "exec", "sweep", "merge", "maelstrom", "check"]),
     ("Understand a failure", &["replay", "shrink", "explain", "inspect", "verify"]),
     ("Share a failure", &["pack", "report", "export"]),
     ("Look up", &["list", "describe", "schema", "man", "help"]),
@@ -29,6 +29,8 @@ const GROUPS: [(&str, &[&str]); 4] = [
 pub(super) const EXAMPLES: &[&str] = &[
     "new my-protocol",
     "new --compose compose.yaml",
+    "test compose.yaml --api openapi.yaml",
+    "test compose.yaml --api openapi.yaml --only /orders --for 2m",
     "run raft/partition --seed 42",
     "run compose.yaml --seeds 20",
     "run crashes.toml --seeds 100 --set cluster.nodes=5",

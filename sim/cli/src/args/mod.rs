@@ -23,7 +23,7 @@ use crate::commands::report::ReportArgs;
 use crate::commands::run::RunArgs;
 use crate::commands::schema::SchemaArgs;
 use crate::commands::shrink::ShrinkArgs;
-use crate::commands::sweep::{MergeArgs, SweepArgs};
+use crate::commands::sweep::{MergeArgs, SweepArgs, TestArgs};
 use crate::commands::verify::VerifyArgs;
 use crate::commands::worker::WorkerArgs;
 use crate::host::color::Color;
@@ -74,6 +74,8 @@ Exit codes:
 pub(crate) enum Command {
     /// Create a crate with a protocol and a test, or a scenario for --program or --compose.
     New(NewArgs),
+    /// Test a service for races, lost writes and outages, and say how much was covered.
+    Test(TestArgs),
     /// Run scenarios and check their properties.
     Run(RunArgs),
     /// Run a command or its tests under random thread schedules, and save repros of failures.
@@ -126,6 +128,7 @@ impl Command {
     fn lower_requests(mut self) -> Command {
         match &mut self {
             Command::Run(RunArgs { requests, sets, .. })
+            | Command::Test(TestArgs { requests, sets, .. })
             | Command::Sweep(SweepArgs { requests, sets, .. }) => requests.append_to(sets),
             Command::Shrink(ShrinkArgs { failure, .. })
             | Command::Explain(ExplainArgs { failure, .. }) => {
@@ -146,6 +149,7 @@ impl Command {
         match self {
             Command::Run(options) => !options.json,
             Command::Sweep(options) => !options.json,
+            Command::Test(options) => !options.json,
             Command::Shrink(options) => !options.json,
             Command::Verify(options) => !options.json,
             Command::Explain(options) => !options.json,
@@ -163,7 +167,7 @@ impl Command {
             Command::Run(RunArgs { log, .. })
             | Command::Replay(ReplayArgs { log, .. })
             | Command::Report(ReportArgs { log, .. }) => log.parse_filter()?,
-            Command::Sweep(_) | Command::Shrink(_) | Command::Explain(_) => None,
+            Command::Sweep(_) | Command::Test(_) | Command::Shrink(_) | Command::Explain(_) => None,
             _ => return Ok(None),
         };
         if flag.is_some() {
@@ -187,6 +191,7 @@ impl Command {
     pub(crate) fn isolation_timeout(&self) -> Result<Option<Duration>, CliError> {
         let limit = match self {
             Command::Run(RunArgs { limit, .. })
+            | Command::Test(TestArgs { limit, .. })
             | Command::Sweep(SweepArgs { limit, .. })
             | Command::Shrink(ShrinkArgs { limit, .. })
             | Command::Verify(VerifyArgs { limit, .. })

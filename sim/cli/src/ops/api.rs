@@ -11,16 +11,19 @@ use serde_json::{Value, json};
 use squall_config::programs::Config;
 use squall_config::toml::{format_key, format_value};
 use squall_engine::scenario::{Document, Roster, ScenarioError};
-use squall_engine::subject::Subject;
+use squall_engine::subject::{Derivation, Subject};
 use squall_explore::Executor;
 use std::collections::VecDeque;
 use std::fs;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const DERIVED_HEADER: &str = "\n[derived.config]\n";
 /// How long a program may compute without blocking while operations are tried.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(300);
+/// The time between two lines of progress, if they do not go to a terminal.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// The limits on the directory entries and the bytes of a file that are searched for a description.
 const SEARCH_MAX: (usize, u64) = (2_000, 4 << 20);
 
@@ -50,6 +53,13 @@ fn format_config(prefix: &str, mut config: Value) -> String {
     format_table(&config) + &text
 }
 
+/// The result of the API trial.
+pub(crate) struct Derived {
+    /// The scenario with its operations, unless none is left or the trial was stopped.
+    pub(crate) document: Option<Document>,
+    pub(crate) derivation: Derivation,
+}
+
 /// Returns `document` with the operations of its descriptions. `sets` have been applied to it.
 pub(crate) fn add_operations(
     subject: &dyn Subject,
@@ -57,40 +67,57 @@ pub(crate) fn add_operations(
     sets: &[String],
     console: &mut Console<'_>,
 ) -> Result<Document, ScenarioError> {
+    let complete = derive(subject, document.clone(), sets, Duration::MAX, console)?.document;
+    let message = "no operation is left to send";
+    complete.ok_or_else(|| document.error_at(&["config", "api"], message.to_string()))
+}
+
+/// Like [`add_operations`], but stops when the console's clock reaches `deadline`.
+pub(crate) fn derive(
+    subject: &dyn Subject,
+    document: Document,
+    sets: &[String],
+    deadline: Duration,
+    console: &mut Console<'_>,
+) -> Result<Derived, ScenarioError> {
     let is_due = document.has_key(&["config", "api"])
         && !Config::of_document(&document).unwrap_or_default().api.is_empty()
         && derived_part(document.text()).is_empty();
     let Some(operations) = subject.declared_operations().filter(|_| is_due) else {
-        return Ok(document);
+        return Ok(Derived { document: Some(document), derivation: Derivation::default() });
     };
     let nodes = Roster::new(&document.scenario()?.cluster, &[]).node_names();
     let mut executor = Executor::new(subject, console.clock, create_hang_watchdog(HANDLER_TIMEOUT));
-    console.eprint_line(
-        "api: booting once without faults, to try each operation; hundreds take minutes",
-    );
+    console.eprint_line("api: booting once without faults, to try each operation");
+    let mut last_line = (console.clock)();
+    let mut on_progress = |tried: usize, total: usize| {
+        let (now, line) = ((console.clock)(), format!("api: tried {tried} of {total} operations"));
+        console.show_progress(&line);
+        if !console.err_is_terminal && now.saturating_sub(last_line) >= PROGRESS_INTERVAL {
+            console.eprint_line(&line);
+            last_line = now;
+        }
+        if now < deadline { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    };
     let derivation = executor.watch(document.name(), nodes, |options| {
-        operations.derive(&document, options, &mut |_, _| std::ops::ControlFlow::Continue(()))
-    })?;
-    for (index, line) in derivation.report.iter().enumerate() {
-        console.eprint_line(&format!(
-            "{}{}",
-            if index == 0 { "api: " } else { "" },
-            escape_newlines(line)
-        ));
+        operations.derive(&document, options, &mut on_progress)
+    });
+    console.show_progress("");
+    let derivation = derivation?;
+    if derivation.was_stopped {
+        return Ok(Derived { document: None, derivation });
     }
-    let text = format!(
-        "{}{DERIVED_HEADER}{}",
-        document.text(),
-        format_config("derived.config", derivation.config)
-    );
+    for (index, line) in derivation.report.iter().enumerate() {
+        let prefix = if index == 0 { "api: " } else { "" };
+        console.eprint_line(&format!("{prefix}{}", escape_newlines(line)));
+    }
+    let derived = format_config("derived.config", derivation.config.clone());
+    let text = format!("{}{DERIVED_HEADER}{derived}", document.text());
     let mut complete = Document::parse(document.name(), &text)?;
     sets.iter().try_for_each(|set| complete.set(set))?;
-    if !Config::of_document(&complete)?.operations.values().any(|it| it.derived && !it.skip) {
-        return Err(
-            document.error_at(&["config", "api"], "no operation is left to send".to_string())
-        );
-    }
-    Ok(complete)
+    let operations = Config::of_document(&complete)?.operations;
+    let has_operations = operations.values().any(|own| own.derived && !own.skip);
+    Ok(Derived { document: has_operations.then_some(complete), derivation })
 }
 
 /// Returns the text of a scenario in which the derived operations replace `config.api`.

@@ -13,7 +13,7 @@ use glob::{MatchOptions, Pattern};
 use squall_config::compose::{self, Location, Runtime, is_compose_file};
 use squall_engine::scenario::error::closest_match;
 use squall_engine::scenario::{Document, ScenarioError, schema};
-use squall_engine::subject::{PlanKey, Planner, Subject};
+use squall_engine::subject::{Derivation, PlanKey, Planner, Subject};
 use squall_engine::units::Span;
 use squall_explore::seeds;
 use squall_explore::sweep::Variant;
@@ -106,15 +106,58 @@ pub(crate) fn select_scenarios<'a>(
     let prepare = |scenario: LoadedScenario| {
         let planner = build_planner(catalogue, scenario.document.clone(), sets, console);
         let planner = planner.map_err(|error| scenario.locate(error))?;
-        if planner.subject().starts_programs()
-            && let Ok(scenario) = planner.document().scenario()
-        {
-            node_names::register(&scenario.cluster);
-            api::mention_description(planner.document(), console);
-        }
+        introduce(&planner, console);
         Ok(SelectedScenario { name: scenario.name, planner })
     };
     found.into_iter().map(prepare).collect()
+}
+
+/// Registers the node names of real programs, and points out a description that they could use.
+fn introduce(planner: &Planner<'_>, console: &mut Console<'_>) {
+    if planner.subject().starts_programs()
+        && let Ok(scenario) = planner.document().scenario()
+    {
+        node_names::register(&scenario.cluster);
+        api::mention_description(planner.document(), console);
+    }
+}
+
+/// A scenario of real programs after its API trial.
+pub(crate) struct TriedScenario<'a> {
+    pub(crate) name: String,
+    /// `None` if the trial was stopped, or has left no operation.
+    pub(crate) planner: Option<Planner<'a>>,
+    pub(crate) derivation: Derivation,
+}
+
+/// Like [`select_scenarios`], for a single scenario of real programs. Its API trial stops when the
+/// console's clock reaches `deadline`.
+pub(crate) fn select_programs<'a>(
+    catalogue: &'a Catalogue,
+    argument: &str,
+    sets: &[String],
+    deadline: Duration,
+    console: &mut Console<'_>,
+) -> Result<TriedScenario<'a>, CliError> {
+    let loaded = load_scenarios(catalogue, argument, sets, console)?;
+    let [scenario] = loaded.as_slice() else {
+        return Err(CliError::Usage(format!("{argument}: expected a single scenario")));
+    };
+    let (locate, mut document) = (|error| scenario.locate(error), scenario.document.clone());
+    sets.iter().try_for_each(|set| document.set(set)).map_err(locate)?;
+    let subject = find_subject(catalogue, &document).map_err(locate)?;
+    if !subject.starts_programs() {
+        return Err(CliError::Usage(format!(
+            "{argument}: expected a scenario of real programs; for Rust nodes, use `sweep \
+             --strategy portfolio`"
+        )));
+    }
+    let api::Derived { document, derivation } =
+        api::derive(subject, document, sets, deadline, console).map_err(locate)?;
+    let planner =
+        document.map(|own| new_planner(subject, own, sets)).transpose().map_err(locate)?;
+    planner.iter().for_each(|planner| introduce(planner, console));
+    Ok(TriedScenario { name: scenario.name.clone(), planner, derivation })
 }
 
 fn build_planner<'a>(
@@ -127,19 +170,26 @@ fn build_planner<'a>(
         document.set(assignment)?;
     }
     let subject = find_subject(catalogue, &document)?;
-    Planner::new(subject, api::add_operations(subject, document, sets, console)?).map_err(
-        |mut error| {
-            for (key, value) in sets.iter().filter_map(|it| it.split_once('=')) {
-                if error.name == format!("--set {key}")
-                    && let Some(path) = find_scenario_key(key)
-                {
-                    let meant = shell_quote(&format!("{path}={value}"));
-                    error.help = Some(format!("did you mean `--set {meant}`?"));
-                }
+    new_planner(subject, api::add_operations(subject, document, sets, console)?, sets)
+}
+
+/// Like [`Planner::new`], but suggests the whole key for one of `sets` that lacks its table.
+fn new_planner<'a>(
+    subject: &'a dyn Subject,
+    document: Document,
+    sets: &[String],
+) -> Result<Planner<'a>, ScenarioError> {
+    Planner::new(subject, document).map_err(|mut error| {
+        for (key, value) in sets.iter().filter_map(|set| set.split_once('=')) {
+            if error.name == format!("--set {key}")
+                && let Some(path) = find_scenario_key(key)
+            {
+                let meant = shell_quote(&format!("{path}={value}"));
+                error.help = Some(format!("did you mean `--set {meant}`?"));
             }
-            error
-        },
-    )
+        }
+        error
+    })
 }
 
 /// Expands a bare key to `TABLE.KEY`, if exactly one table of the scenario schema has that key.

@@ -14,7 +14,7 @@ mod servers;
 mod tests;
 mod trial;
 
-pub use trial::{ApiTrial, Stop};
+pub use trial::{ApiTrial, OnProgress, Stop};
 
 use crate::{Call, Client};
 use serde_json::{Map, Value};

@@ -3,7 +3,7 @@
 use super::calls::TrialCaller;
 use super::links::{last_key, scalars};
 use super::requests::split_path;
-use super::trial::{ApiTrial, Stop};
+use super::trial::{ApiTrial, OnProgress, Stop};
 use crate::Reply;
 use crate::caller::SESSION;
 use crate::trial::ACCEPTED;
@@ -131,13 +131,18 @@ impl ApiTrial<'_> {
     }
 
     /// Omits each operation that ends the session, or deletes resources whose ids it did not get.
-    pub(super) fn omit_destructive(&mut self, caller: &mut TrialCaller<'_>) -> Result<(), Stop> {
+    pub(super) fn omit_destructive(
+        &mut self,
+        caller: &mut TrialCaller<'_>,
+        on_progress: &mut OnProgress<'_>,
+    ) -> Result<(), Stop> {
         if self.private.is_none() {
             let derived = self.working.values().filter(|own| own.derived && own.fails.is_empty());
             self.private = self.find_private(caller, &mut derived.cloned());
         }
         let mut watched = self.create_watched(caller);
         for (name, operation) in self.working.clone().into_iter().filter(|(_, own)| own.derived) {
+            self.report_progress(on_progress)?;
             self.call(caller, &operation);
             let mut reason = caller.system.failure().map(|problem| format!("after it, {problem}"));
             if self.check_session(caller).is_err() {

@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 use squall_config::api::Endpoint;
 use squall_config::programs::Declaration;
 use squall_engine::scenario::error::closest_match;
+use squall_engine::subject::Derivation;
 use std::collections::BTreeMap;
 
 const ADVICE: [&str; 3] = [
@@ -32,9 +33,25 @@ impl ApiTrial<'_> {
         Ok(())
     }
 
+    /// Returns the result of the trial, whether it has finished or not.
+    pub fn to_derivation(&self) -> Derivation {
+        let mut derivation = Derivation::default();
+        derivation.config = self.to_config();
+        derivation.report = self.report();
+        for endpoint in self.endpoints.iter().filter(|endpoint| !self.is_replaced(endpoint)) {
+            derivation.described.push(endpoint.name.clone());
+            if self.omitted.get(&endpoint.name).is_some_and(|omission| !omission.has_succeeded)
+                && !matches!(&*endpoint.method, "GET" | "HEAD" | "OPTIONS" | "TRACE")
+            {
+                derivation.failing_writes.push(endpoint.name.clone());
+            }
+        }
+        derivation
+    }
+
     /// Returns the keys to add to `[config]`. Omitted operations are there with `skip`, for
     /// editing.
-    pub fn to_config(&self) -> Value {
+    fn to_config(&self) -> Value {
         let (kind, port) = self.default_server.split_once(':').unwrap_or_default();
         let port: u16 = port.parse().unwrap_or_default();
         let is_default = self.config.asks.as_ref().is_none_or(|asks| asks == kind)
@@ -107,7 +124,7 @@ impl ApiTrial<'_> {
         Vec::from_iter(fitting.map(|(name, _)| name.as_str())).join(", ")
     }
 
-    pub fn report(&self) -> Vec<String> {
+    fn report(&self) -> Vec<String> {
         let succeeded = self.endpoints.iter().filter(|own| self.has_succeeded(own)).count();
         let mut checked =
             self.join_working(|own| own.read_back.as_ref().is_some_and(|name| !name.is_empty()));

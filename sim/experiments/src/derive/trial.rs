@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use squall_config::api::{Endpoint, Source, to_name};
 use squall_config::programs::{Argument, Config, Declaration, Declarations};
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::path::Path;
 
 /// How often the endpoints that have failed are tried, since later ones can create their data.
@@ -21,6 +22,8 @@ const PASSES_MAX: usize = 3;
 pub enum Stop {
     /// An operation has broken the system. The trial can be repeated after a new boot, without it.
     Reboot,
+    /// The caller has ended the trial.
+    Cancelled,
     Error(String),
 }
 
@@ -31,6 +34,9 @@ pub(super) struct Omission {
     pub(super) reason: String,
     pub(super) has_succeeded: bool,
 }
+
+/// Gets the number of endpoints that have been tried, and that of all. It can end the trial.
+pub type OnProgress<'a> = dyn FnMut(usize, usize) -> ControlFlow<()> + 'a;
 
 /// Derives the operations of one scenario.
 pub struct ApiTrial<'a> {
@@ -88,7 +94,11 @@ impl<'a> ApiTrial<'a> {
     }
 
     /// Tries all endpoints in a system that has just booted.
-    pub fn run(&mut self, services: &mut dyn Services) -> Result<(), Stop> {
+    pub fn run(
+        &mut self,
+        services: &mut dyn Services,
+        on_progress: &mut OnProgress<'_>,
+    ) -> Result<(), Stop> {
         let mut caller: TrialCaller<'_> = Caller::new(services, self.config);
         // The trial must notice an operation that ends the session.
         caller.renews_sessions = false;
@@ -105,6 +115,7 @@ impl<'a> ApiTrial<'a> {
         for _ in 0..PASSES_MAX {
             let count = self.working.len();
             for endpoint in &pending {
+                self.report_progress(on_progress)?;
                 self.try_endpoint(caller, endpoint)?;
             }
             pending.retain(|Endpoint { name, .. }| {
@@ -116,7 +127,17 @@ impl<'a> ApiTrial<'a> {
             }
         }
         self.add_read_backs(caller);
-        self.omit_destructive(caller)
+        self.omit_destructive(caller, on_progress)
+    }
+
+    pub(super) fn report_progress(&self, on_progress: &mut OnProgress<'_>) -> Result<(), Stop> {
+        let tried = self.endpoints.iter().filter(|own| {
+            self.working.contains_key(&own.name) || self.omitted.contains_key(&own.name)
+        });
+        match on_progress(tried.count(), self.endpoints.len()) {
+            ControlFlow::Continue(()) => Ok(()),
+            ControlFlow::Break(()) => Err(Stop::Cancelled),
+        }
     }
 
     /// Forgets the results of an earlier boot, loads the endpoints, and logs in.

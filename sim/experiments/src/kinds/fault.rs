@@ -5,15 +5,16 @@ use crate::differences::{Difference, compare, shorten};
 use crate::judge::{Judge, Nearest};
 use crate::planning::{Entry, Planning, Stage, Surveyed};
 use crate::references::Variation;
+use crate::resource::{self, Resource};
 use crate::script::{Performance, ScriptCaller};
 use crate::survey::Survey;
 use crate::trial::ACCEPTED;
-use crate::{Action, Call, Class, Experiment, Point, Reason, Reply, Trial, Watch, resource};
+use crate::{Action, Call, Class, Experiment, Point, Reason, Reply, Trial, Watch, lost_setup};
 use serde::{Deserialize, Serialize};
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::PlanError;
 
-const PARTIAL_EFFECT: Reason = Reason::Warning(Waiver::PartialEffect);
+const WRITE_LOST: Reason = Reason::Violation("write-lost");
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -69,13 +70,50 @@ fn repeat(caller: &mut ScriptCaller<'_>, call: &Call, first: Reply) -> Reply {
     if first.is_success() || retry.class == Class::Rejected { first } else { retry }
 }
 
+impl Fault {
+    /// Returns the violation if the request was acknowledged, and its own effect is wrong.
+    fn classify_request(
+        &self,
+        judge: &Judge<'_>,
+        trial: &Trial,
+        nearest: &mut Nearest,
+    ) -> Result<Option<Reason>, PlanError> {
+        let (reply, operation) = (&trial.replies[&0], &judge.experiment.requests[0].operation);
+        if !reply.is_success()
+            || reply.status == ACCEPTED && !self.repeats
+            || judge.experiment.volatile.contains(operation)
+        {
+            return Ok(None);
+        }
+        let mut relevant = if self.repeats {
+            nearest.differences.clone()
+        } else {
+            let [own, expected] = [trial, &nearest.reference].map(|run| {
+                let resource =
+                    Resource { operation, write: &run.replies[&0], labels: &run.addressed };
+                resource::select(&judge.config, &judge.masks, &resource, run)
+            });
+            compare(&judge.masks, &own, &expected)
+        };
+        let changed = judge.list_changed(&nearest.reference)?;
+        relevant.retain(|difference| changed.contains(difference.operation()));
+        let is_relevant =
+            |own: &Difference| relevant.iter().any(|other| own.overlaps(&other.field));
+        if !nearest.differences.iter().any(is_relevant) {
+            return Ok(None);
+        }
+        nearest.differences.retain(is_relevant);
+        Ok(Some(if self.repeats { Reason::Violation("not-idempotent") } else { WRITE_LOST }))
+    }
+}
+
 impl Kind for Fault {
     fn name() -> Name {
         Name { key: "faults", noun: "fault" }
     }
 
     fn list_for_request(planning: &Planning<'_>, surveyed: &Surveyed) -> Vec<Entry> {
-        let (Surveyed { request, survey }, mut entries) = (surveyed, Vec::new());
+        let (Surveyed { request, survey, .. }, mut entries) = (surveyed, Vec::new());
         if survey.changed.is_empty() {
             return entries;
         }
@@ -135,24 +173,14 @@ impl Kind for Fault {
         trial: &Trial,
         nearest: &mut Nearest,
     ) -> Result<Reason, PlanError> {
-        let (reply, operation) = (&trial.replies[&0], &judge.experiment.requests[0].operation);
-        if !reply.is_success() || reply.status == ACCEPTED && !self.repeats {
-            return Ok(PARTIAL_EFFECT);
+        if let Some(reason) = self.classify_request(judge, trial, nearest)? {
+            return Ok(reason);
         }
-        let mut relevant = if self.repeats {
-            nearest.differences.clone()
-        } else {
-            let select = |trial| resource::select(&judge.config, &judge.masks, operation, trial);
-            compare(&judge.masks, &select(trial), &select(&nearest.reference))
+        let Some(field) = lost_setup::find_lost_field(judge, trial)? else {
+            return Ok(Reason::Warning(Waiver::PartialEffect));
         };
-        let changed = judge.list_changed(&nearest.reference)?;
-        relevant.retain(|difference| changed.contains(difference.operation()));
-        let is_relevant = |own: &Difference| relevant.iter().any(|other| own.overlaps(other));
-        if !nearest.differences.iter().any(is_relevant) {
-            return Ok(PARTIAL_EFFECT);
-        }
-        nearest.differences.retain(is_relevant);
-        Ok(Reason::Violation(if self.repeats { "not-idempotent" } else { "write-lost" }))
+        nearest.differences.sort_by_key(|difference| !difference.overlaps(&field));
+        Ok(WRITE_LOST)
     }
 
     fn describe(&self, _: &Experiment, trial: &Trial) -> Option<String> {

@@ -156,6 +156,15 @@ macro_rules! kinds {
         }),+];
 
         impl Schedule {
+            /// Returns the name of the kind, or `None` for a reference.
+            pub(crate) fn name(&self) -> Option<Name> {
+                match self {
+                    Schedule::Survey => Some(crate::survey::NAME),
+                    Schedule::Reference(_) => None,
+                    $(Schedule::$Kind(_) => Some($module::$Kind::name()),)+
+                }
+            }
+
             pub(crate) fn role(&self) -> Role<'_> {
                 match self {
                     Schedule::Survey => Role::Survey,

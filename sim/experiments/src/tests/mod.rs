@@ -3,6 +3,8 @@
 mod excuses;
 mod masks;
 mod memory;
+mod revised;
+mod search;
 mod services;
 mod transcript;
 mod verdicts;

@@ -85,11 +85,11 @@ pub(super) fn format_verdict(verdict: &Verdict) -> String {
         writeln!(text, "{letter}: {step}").unwrap();
     }
     let mut row = |label: &str, value: &str| writeln!(text, "{label}: {value}").unwrap();
-    if let Some(failure) = &verdict.failure {
+    if let Some(reason) = &verdict.undecided {
+        row("undecided", reason);
+    } else if let Some(failure) = &verdict.failure {
         row(failure.reason.code(), &failure.cause);
         row("because", &failure.sentence);
-    } else if let Some(reason) = &verdict.undecided {
-        row("undecided", reason);
     } else if let Some(reason) = &verdict.comparison.vacuous {
         row("vacuous", reason);
     } else {

@@ -17,6 +17,9 @@ const CAUSE_CHARS_MAX: usize = 120;
 
 /// In the cause of a real program's crash, this text precedes the function name at the end.
 const FUNCTION_SEPARATOR: &str = ", in function ";
+/// In the cause of an experiment's failure, this text precedes the operations. Causes that release
+/// 0.1.5 has stored end before it.
+const OPERATIONS_SEPARATOR: &str = ", after ";
 
 /// The signature of a run without a verdict, such as one that hangs.
 pub const UNDECIDED_SIGNATURE: &str = "undecided";
@@ -127,6 +130,9 @@ pub(crate) fn is_same_cause(stored: &str, current: &str) -> bool {
     is_stored(current)
         || differs_only_in_project_path(stored, strip_line_and_column(current))
         || current.rsplit_once(FUNCTION_SEPARATOR).is_some_and(|(before, _)| is_stored(before))
+        || current
+            .rsplit_once(OPERATIONS_SEPARATOR)
+            .is_some_and(|(field, operations)| !operations.contains(' ') && is_stored(field))
         || message_raised_in_squall(stored)
             .is_some_and(|message| message_raised_in_squall(current).unwrap_or(current) == message)
 }

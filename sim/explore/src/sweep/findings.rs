@@ -245,6 +245,12 @@ impl Findings {
         &self.baseline
     }
 
+    /// Keeps the groups whose shortest runs satisfy `condition`.
+    #[doc(hidden)]
+    pub fn retain(&mut self, condition: &dyn Fn(&[Sample]) -> bool) {
+        self.groups.retain(|_, group| condition(&group.samples));
+    }
+
     /// Returns the number of groups.
     #[must_use]
     pub fn count(&self) -> u64 {

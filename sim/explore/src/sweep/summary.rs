@@ -2,6 +2,7 @@
 
 use super::{Finding, Shard};
 use crate::Tally;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 /// The current version of the summary format.
@@ -9,7 +10,7 @@ pub const SUMMARY_VERSION: u32 = 2;
 
 /// The parameters and results of a sweep.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "SummaryKeys")]
 pub struct Summary {
     /// The format version, always [`SUMMARY_VERSION`].
     pub version: u32,
@@ -34,6 +35,44 @@ pub struct Summary {
     pub unshrunk: u64,
     /// The exit code of the sweep.
     pub exit: u8,
+}
+
+/// The keys of a summary file. [`Summary`] cannot gain a field for the result of `squall test`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "struct Summary")]
+struct SummaryKeys {
+    version: u32,
+    kind: String,
+    squall: String,
+    state: SweepStatus,
+    swept: SweepParams,
+    shards: Vec<Shard>,
+    runs: u64,
+    lanes: Vec<VariantSummary>,
+    groups: Vec<Finding>,
+    #[serde(default)]
+    unshrunk: u64,
+    exit: u8,
+    #[serde(default, rename = "test")]
+    _test: IgnoredAny,
+}
+
+impl From<SummaryKeys> for Summary {
+    fn from(keys: SummaryKeys) -> Summary {
+        Summary {
+            version: keys.version,
+            kind: keys.kind,
+            squall: keys.squall,
+            state: keys.state,
+            swept: keys.swept,
+            shards: keys.shards,
+            runs: keys.runs,
+            lanes: keys.lanes,
+            groups: keys.groups,
+            unshrunk: keys.unshrunk,
+            exit: keys.exit,
+        }
+    }
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]

@@ -62,7 +62,15 @@ pub(crate) fn judge(
             Ending::Undecided("the data for the comparison could not be set up".into());
         return Ok(());
     };
-    let verdict = squall_experiments::judge(plan, &trial, run)?;
+    let mut verdict = squall_experiments::judge(plan, &trial, run)?;
+    let warning_code = match verdict.failure.as_ref().map(|failure| failure.reason) {
+        Some(Reason::Warning(code)) if !verdict.is_recorded_warning => Some(code),
+        Some(Reason::Warning(_) | Reason::Violation(_)) | None => None,
+    };
+    let warning_code =
+        warning_code.filter(|code| !plan.checks.deny().contains(&Denial::Code(*code)));
+    let shown = warning_code.map(Waiver::name).filter(|code| !plan.checks.allows(code));
+    verdict.comparison.warning = shown.map(String::from);
     let mut observations = outcome.stats.observations();
     observations.comparison = Some(verdict.comparison);
     observations.masked_fields.extend(verdict.masked);
@@ -71,9 +79,7 @@ pub(crate) fn judge(
     if let Some(reason) = verdict.undecided {
         outcome.ending = Ending::Undecided(reason);
     } else if let Some(Failure { reason, cause, sentence, witnesses }) = verdict.failure {
-        if let Reason::Warning(code) = reason
-            && !plan.checks.deny().contains(&Denial::Code(code))
-        {
+        if let Some(code) = warning_code {
             outcome.oversights.push(warning(code.name(), sentence));
         } else {
             let failure = PropertyFailure::new(reason.code(), sentence).with_witnesses(witnesses);

@@ -14,7 +14,7 @@ use squall::engine::subject::{
     Derivation, OutputPaths, PlanError, Planner, ProtocolSubject, RunOptions,
 };
 use squall_config::toml::format_value;
-use squall_experiments::derive::{ApiTrial, Stop};
+use squall_experiments::derive::{ApiTrial, OnProgress, Stop};
 use std::path::Path;
 
 /// How many operations may break the system, each of which costs a boot.
@@ -23,6 +23,7 @@ const REBOOTS_MAX: usize = 12;
 pub(crate) fn derive(
     document: &Document,
     options: &RunOptions<'_>,
+    on_progress: &mut OnProgress<'_>,
 ) -> Result<Derivation, ScenarioError> {
     let locate = |message: String| document.error_at(&["config", "api"], message);
     let (mut config, table) = (Config::of_document(document)?, document.config::<Value>()?);
@@ -37,14 +38,14 @@ pub(crate) fn derive(
     let (codec, plan) = (Codec::new(&config, directory).map_err(locate)?, plan_boot(document)?);
     for _ in 0..=REBOOTS_MAX {
         let result = boot(&plan, options, &mut |epilogue| {
-            trial.run(&mut Booted::new(epilogue, &config, &codec))
+            trial.run(&mut Booted::new(epilogue, &config, &codec), on_progress)
         });
         match result.map_err(|error| super::plan_error(document.name(), error.0))? {
             Err(Stop::Reboot) => {}
             Err(Stop::Error(message)) => return Err(locate(message)),
-            Ok(()) => {
-                let mut derivation = Derivation::default();
-                (derivation.config, derivation.report) = (trial.to_config(), trial.report());
+            result @ (Ok(()) | Err(Stop::Cancelled)) => {
+                let mut derivation = trial.to_derivation();
+                derivation.was_stopped = result.is_err();
                 return Ok(derivation);
             }
         }

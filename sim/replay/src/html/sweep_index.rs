@@ -30,22 +30,69 @@ pub fn render_sweep_index(summary: &Summary, reports: &[GroupReport]) -> String 
         [variant] => format!("sweep of {}", escape_markup(&variant_name(variant))),
         variants => format!("sweep of {}", format_count(variants.len() as u64, "scenario")),
     };
-    let mut page = String::from("<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n");
-    page += "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n";
-    page += &format!("<title>{title}</title>\n<style>\n{STYLE}{INDEX_STYLE}</style>\n");
-    page += &format!("<header><h1>{title}</h1>\n{}", render_verdict(summary));
-    page += &format!("<p class=\"quiet\">{}</p>\n", escape_markup(&describe_sweep(summary)));
-    page += "</header>\n<main>\n";
-    if !summary.groups.is_empty() {
-        let report = |index: usize| reports.get(index);
-        let groups = summary.groups.iter().enumerate();
-        let rows: Vec<Row> = groups.map(|(index, group)| group_row(group, report(index))).collect();
-        let headings = ["failure", "scenario", "status", "runs", "seed", "size", "what happened"];
-        push_section(&mut page, "Failure groups", &render_table(&headings, &rows));
-    }
+    let mut page = begin_page(&title, &render_verdict(summary), &describe_sweep(summary));
+    push_groups(&mut page, "Failure groups", &summary.groups, reports);
     let rows: Vec<Row> = summary.lanes.iter().map(variant_row).collect();
     push_section(&mut page, "Scenarios", &render_table(&["scenario", "runs", "result"], &rows));
     page + "</main>\n</html>\n"
+}
+
+/// What the index of `squall test` shows besides the groups of failures. All of it is plain text.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct TestOverview {
+    pub headline: String,
+    pub notices: Vec<String>,
+    pub warnings: Vec<Finding>,
+    /// The headings and the rows of the table of operations.
+    pub headings: Vec<String>,
+    pub operations: Vec<Vec<String>>,
+}
+
+/// Like [`render_sweep_index`]. In `reports`, those of the warnings follow those of the groups.
+#[doc(hidden)]
+#[must_use]
+pub fn render_test_index(
+    summary: &Summary,
+    test: &TestOverview,
+    reports: &[GroupReport],
+) -> String {
+    let escape_all = |texts: &[String]| Vec::from_iter(texts.iter().map(|own| escape_markup(own)));
+    let scenario = summary.lanes.first().map(variant_name).unwrap_or_default();
+    let class = if summary.exit == 0 { "good" } else { "bad" };
+    let mut verdict = format!("<p class=\"{class}\">{}</p>\n", escape_markup(&test.headline));
+    verdict.extend(escape_all(&test.notices).iter().map(|notice| format!("<p>{notice}</p>\n")));
+    let title = format!("test of {}", escape_markup(&scenario));
+    let mut page = begin_page(&title, &verdict, &describe_sweep(summary));
+    push_groups(&mut page, "Failure groups", &summary.groups, reports);
+    let warning_reports = reports.get(summary.groups.len()..).unwrap_or_default();
+    push_groups(&mut page, "Warnings", &test.warnings, warning_reports);
+    let rows = test.operations.iter().map(|cells| Row { class: None, cells: escape_all(cells) });
+    let (rows, headings) = (Vec::from_iter(rows), escape_all(&test.headings));
+    if !rows.is_empty() {
+        let headings = Vec::from_iter(headings.iter().map(String::as_str));
+        push_section(&mut page, "Experiments by operation", &render_table(&headings, &rows));
+    }
+    page + "</main>\n</html>\n"
+}
+
+/// `title` and `verdict` are HTML, and `description` is text.
+fn begin_page(title: &str, verdict: &str, description: &str) -> String {
+    let mut page = String::from("<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n");
+    page += "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n";
+    page += &format!("<title>{title}</title>\n<style>\n{STYLE}{INDEX_STYLE}</style>\n");
+    page += &format!("<header><h1>{title}</h1>\n{verdict}");
+    page += &format!("<p class=\"quiet\">{}</p>\n", escape_markup(description));
+    page + "</header>\n<main>\n"
+}
+
+fn push_groups(page: &mut String, heading: &str, groups: &[Finding], reports: &[GroupReport]) {
+    if !groups.is_empty() {
+        let rows = groups.iter().enumerate().map(|(index, own)| group_row(own, reports.get(index)));
+        let headings = ["failure", "scenario", "status", "runs", "seed", "size", "what happened"];
+        push_section(page, heading, &render_table(&headings, &Vec::from_iter(rows)));
+    }
 }
 
 fn render_verdict(summary: &Summary) -> String {

@@ -8,12 +8,13 @@ use crate::host::paths::HostPaths;
 use crate::ops::limits::{SearchLimits, search_exit_status};
 use crate::ops::recording::load_run;
 use crate::ops::secrets;
+use crate::ops::test_result::{Notice, TestResult, WARNINGS_DIRECTORY};
 use crate::options::SourceArgs;
 use crate::output::formatting::{format_count, to_single_line};
 use squall_explore::sweep::{Finding, read_summary};
 use squall_explore::symptom::group_signature;
 use squall_explore::{RunVerdict, files};
-use squall_replay::{GroupReport, render_sweep_index};
+use squall_replay::{GroupReport, TestOverview, render_sweep_index, render_test_index};
 use std::path::{Path, PathBuf};
 
 /// Writes the index, and the report of each group next to it.
@@ -30,9 +31,13 @@ pub(super) fn write_sweep_reports(
         return Err(CliError::Usage(message));
     }
     let index = options.html.as_ref().map_or(Path::new(dir).join("index.html"), PathBuf::from);
+    let test = TestResult::read(Path::new(dir))?;
+    let failures = summary.groups.iter().map(|group| (group, PathBuf::from(dir)));
+    let warnings = test.iter().flat_map(|test| &test.warnings);
+    let warnings = warnings.map(|warning| (warning, Path::new(dir).join(WARNINGS_DIRECTORY)));
     let (mut reports, mut is_incomplete) = (Vec::new(), false);
-    for group in &summary.groups {
-        let report = match render_group(catalogue, group, options, limits, console) {
+    for (group, directory) in failures.chain(warnings) {
+        let report = match render_group(catalogue, group, &directory, options, limits, console) {
             Ok(page) => {
                 let file = format!("{}.html", group.stem);
                 files::write(&index.with_file_name(&file), page.html).map_err(CliError::Usage)?;
@@ -49,11 +54,15 @@ pub(super) fn write_sweep_reports(
     }
     let scenarios = summary.lanes.iter().map(|variant| variant.scenario.as_str());
     let paths = HostPaths::new(console).with_inputs(scenarios).with_inputs([dir.as_str()]);
-    let page = paths.redact(&render_sweep_index(&secrets::hide_in_summary(&summary), &reports));
+    let summary = secrets::hide_in_summary(&summary);
+    let page = paths.redact(&match &test {
+        Some(test) => render_test_index(&summary, &to_overview(test), &reports),
+        None => render_sweep_index(&summary, &reports),
+    });
     let exit = search_exit_status(is_incomplete, console);
     files::write(&index, page).map_err(CliError::Usage)?;
     let written = reports.iter().filter(|report| matches!(report, GroupReport::File(_))).count();
-    let contents = match summary.groups.len() {
+    let contents = match reports.len() {
         0 => "the sweep has no failure groups".to_string(),
         _ => format!("it links {}", format_count(written as u64, "report")),
     };
@@ -61,11 +70,36 @@ pub(super) fn write_sweep_reports(
     Ok(exit)
 }
 
+/// Returns what the index shows of a test, with a table of operations by kinds of experiment.
+fn to_overview(test: &TestResult) -> TestOverview {
+    let kinds = Vec::from_iter(test.coverage.experiments.keys().cloned());
+    let mut overview = TestOverview::default();
+    overview.headline.clone_from(&test.headline);
+    overview.warnings.clone_from(&test.warnings);
+    for Notice { severity, message, .. } in &test.notices {
+        overview.notices.push(format!("{}: {message}", severity.name()));
+    }
+    overview.headings = ["operation", "works", "read back"].map(String::from).to_vec();
+    overview.headings.extend(kinds.clone());
+    for (name, operation) in &test.coverage.operations {
+        let works = operation.works.map_or("not tried", |works| if works { "yes" } else { "no" });
+        let is_read_back = if operation.is_read_back { "yes" } else { "" };
+        let mut row = [name, works, is_read_back].map(String::from).to_vec();
+        row.extend(kinds.iter().map(|kind| {
+            let count = operation.experiments.get(kind);
+            count.map(|count| format!("{} of {}", count.done, count.planned)).unwrap_or_default()
+        }));
+        overview.operations.push(row);
+    }
+    overview
+}
+
 /// Renders a group's report from its repro. Uses the trace if the repro cannot be run or no longer
 /// fails in the same way. Returns the reason if neither shows the failure.
 fn render_group(
     catalogue: &Catalogue,
     group: &Finding,
+    directory: &Path,
     options: &ReportArgs,
     limits: SearchLimits,
     console: &mut Console<'_>,
@@ -77,7 +111,7 @@ fn render_group(
     let is_violation = !matches!(group.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps);
     let mut first_problem = None;
     for extension in ["json", "trace"] {
-        let path = Path::new(&options.source.source).join(format!("{}.{extension}", group.stem));
+        let path = directory.join(format!("{}.{extension}", group.stem));
         if !path.is_file() {
             continue;
         }

@@ -99,6 +99,8 @@ pub(super) enum SweepStrategy {
     Random(StrategyKind),
     Exhaustive,
     Pairs,
+    /// `squall test`, which `--strategy` does not offer.
+    Test,
 }
 
 impl SweepStrategy {
@@ -107,6 +109,7 @@ impl SweepStrategy {
             SweepStrategy::Random(kind) => kind.name(),
             SweepStrategy::Exhaustive => "exhaustive",
             SweepStrategy::Pairs => "pairs",
+            SweepStrategy::Test => "test",
         }
     }
 }
@@ -143,6 +146,12 @@ pub(super) struct ShrinkingArgs {
     pub(super) shrink_for: String,
 }
 
+impl Default for ShrinkingArgs {
+    fn default() -> ShrinkingArgs {
+        ShrinkingArgs { no_shrink: false, shrink_for: DEFAULT_SHRINK_TIME.to_string() }
+    }
+}
+
 impl ShrinkingArgs {
     /// Returns the time limit for shrinking, or `None` if shrinking is disabled.
     pub(super) fn time_limit(&self) -> Result<Option<Duration>, CliError> {
@@ -151,7 +160,7 @@ impl ShrinkingArgs {
     }
 }
 
-const DEFAULT_OUT_DIR: &str = "squall-out";
+pub(super) const DEFAULT_OUT_DIR: &str = "squall-out";
 const DEFAULT_SHRINK_TIME: &str = "1m";
 
 const AFTER: &str = "\
@@ -191,7 +200,12 @@ impl SweepArgs {
     pub(super) fn format_rerun_command(&self, program: &str) -> String {
         let names: String =
             self.scenarios.iter().map(|name| format!(" {}", shell_quote(name))).collect();
-        let mut command = format!("{program} sweep{names}");
+        format!("{program} sweep{names}{}", self.format_flags())
+    }
+
+    /// Formats the options that are not at their defaults, each with a leading space.
+    pub(super) fn format_flags(&self) -> String {
+        let mut command = String::new();
         let mut add = |option: &str, value: Option<String>| {
             if let Some(value) = value {
                 command.push_str(&format!(" {option} {}", shell_quote(&value)));
@@ -205,7 +219,9 @@ impl SweepArgs {
         add("--out", non_default(&self.out, DEFAULT_OUT_DIR));
         add("--shard", self.shard.clone());
         let strategy = self.strategy.name().to_string();
-        add("--strategy", non_default(&strategy, StrategyKind::Uniform.name()));
+        if self.strategy != SweepStrategy::Test {
+            add("--strategy", non_default(&strategy, StrategyKind::Uniform.name()));
+        }
         add("--bound", self.bound.map(|bound| bound.to_string()));
         add("--crash-points", self.crash_points.clone());
         add("--crash-states", self.crash_states.map(|limit| limit.to_string()));

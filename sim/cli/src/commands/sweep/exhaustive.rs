@@ -17,13 +17,13 @@ pub(super) fn parse_bound(options: &SweepArgs) -> Result<Option<u32>, CliError> 
     }
     let message = match (options.strategy, options.bound) {
         (SweepStrategy::Exhaustive, Some(_))
-        | (SweepStrategy::Random(_) | SweepStrategy::Pairs, None) => {
+        | (SweepStrategy::Random(_) | SweepStrategy::Pairs | SweepStrategy::Test, None) => {
             return Ok(options.bound);
         }
         (SweepStrategy::Exhaustive, None) => {
             "--strategy exhaustive needs --bound, such as --bound 2"
         }
-        (SweepStrategy::Random(_) | SweepStrategy::Pairs, Some(_)) => {
+        (SweepStrategy::Random(_) | SweepStrategy::Pairs | SweepStrategy::Test, Some(_)) => {
             "--bound needs --strategy exhaustive"
         }
     };

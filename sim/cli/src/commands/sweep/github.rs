@@ -8,8 +8,8 @@ use crate::host::exit::CliError;
 use crate::host::paths::HostPaths;
 use crate::ops::inputs::is_file_path;
 use crate::ops::secrets;
+use crate::ops::test_result::{Notice, Severity};
 use crate::output::formatting::format_count;
-use squall_explore::Gap;
 use squall_explore::sweep::{Finding, Summary, VariantSummary};
 use squall_explore::text::to_single_line;
 use std::fs::OpenOptions;
@@ -40,12 +40,16 @@ pub(super) fn report_to_github(
     for variant in missing(summary) {
         console.eprint_line(&paths.redact(&missing_violation_annotation(variant, root.as_deref())));
     }
-    for (variant, gap) in gaps(summary) {
+    for Problem { scenario, is_failure, heading, message, .. } in list_problems(summary, options) {
         let (level, title) =
-            if gap.is_failure() { ("error", gap.heading()) } else { ("warning", "not tested") };
-        let message =
-            escape_data(&paths.redact(&format!("{}: {}", variant.scenario, gap.message())));
+            if is_failure { ("error", heading) } else { ("warning", "not tested") };
+        let message = escape_data(&paths.redact(&format!("{scenario}: {message}")));
         console.eprint_line(&format!("::{level} title={title}::{message}"));
+    }
+    for warning in options.test.iter().flat_map(|test| &test.warnings).filter(|own| !own.known) {
+        let title = escape_property(&warning.signature);
+        let message = escape_data(&paths.redact(&warning.sentence));
+        console.eprint_line(&format!("::warning title={title}::{message}"));
     }
     for warning in baseline_warnings(summary) {
         let message = escape_data(&paths.redact(&warning));
@@ -58,12 +62,42 @@ pub(super) fn report_to_github(
     written.map_err(|error| CliError::Usage(format!("cannot write {path}: {error}")))
 }
 
-/// Returns the coverage gaps of all scenarios.
-fn gaps(summary: &Summary) -> impl Iterator<Item = (&VariantSummary, Gap)> {
-    let variants = summary.lanes.iter();
-    variants.flat_map(|variant| {
-        coverage_gaps(summary, variant).into_iter().map(move |gap| (variant, gap))
-    })
+/// A gap in the coverage of a scenario.
+struct Problem<'a> {
+    scenario: &'a str,
+    is_failure: bool,
+    heading: &'static str,
+    message: String,
+    /// The message without its code and its remedy.
+    summary: String,
+}
+
+fn list_problems<'a>(summary: &'a Summary, options: &ReportOptions<'_>) -> Vec<Problem<'a>> {
+    let mut problems = Vec::new();
+    if let Some((test, lane)) = options.test.as_ref().zip(summary.lanes.first()) {
+        for Notice { severity, message, .. } in test.notices.clone() {
+            let (is_failure, heading) = (severity != Severity::Warning, severity.name());
+            let summary = message.clone();
+            problems.push(Problem {
+                scenario: &lane.scenario,
+                is_failure,
+                heading,
+                message,
+                summary,
+            });
+        }
+        return problems;
+    }
+    for lane in &summary.lanes {
+        problems.extend(coverage_gaps(summary, lane).into_iter().map(|gap| Problem {
+            scenario: &lane.scenario,
+            is_failure: gap.is_failure(),
+            heading: gap.heading(),
+            message: gap.message(),
+            summary: gap.problem,
+        }));
+    }
+    problems
 }
 
 fn new_groups(summary: &Summary) -> impl Iterator<Item = &Finding> {
@@ -89,6 +123,9 @@ fn format_step_summary(
         format_count(summary.runs, "run"),
         format_count(new_groups(summary).count() as u64, "group")
     );
+    if let Some(test) = &options.test {
+        text.push_str(&format!("{}\n\n", escape_markdown(&test.headline)));
+    }
     if new_groups(summary).next().is_some() {
         text.push_str(
             "| property | scenario | runs | seed | what | again |\n|---|---|---|---|---|---|\n",
@@ -118,13 +155,9 @@ fn format_step_summary(
             text.push_str(&format!("\n{name}: {line}.\n"));
         }
     }
-    for (variant, gap) in gaps(summary).filter(|(_, gap)| gap.is_failure()) {
-        text.push_str(&format!(
-            "\n{}: {}: {}.\n",
-            escape_markdown(&variant.scenario),
-            gap.heading(),
-            escape_markdown(&gap.problem)
-        ));
+    for problem in list_problems(summary, options).iter().filter(|problem| problem.is_failure) {
+        let (name, gap) = (escape_markdown(problem.scenario), escape_markdown(&problem.summary));
+        text.push_str(&format!("\n{name}: {}: {gap}.\n", problem.heading));
     }
     text
 }

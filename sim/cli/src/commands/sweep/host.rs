@@ -3,6 +3,7 @@
 
 use super::SweepSettings;
 use super::boots::BootCosts;
+use super::experiments::Dispatcher;
 use crate::host::console::{Console, create_hang_watchdog};
 use squall_engine::plan::Plan;
 use squall_engine::subject::{PlanError, Subject};
@@ -13,7 +14,7 @@ use squall_explore::controls::Controls;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::failures::FailureStore;
 use squall_explore::sweep::{Finding, OutputDir, Sweep, SweepEnvironment, Task};
-use squall_explore::watchdog::Watchdog;
+use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use squall_explore::{Executor, FinishedRun};
 use std::time::Duration;
 
@@ -28,6 +29,8 @@ pub(super) struct SweepHost<'a> {
     pub(super) handler_timeout: Duration,
     pub(super) controls: &'a Controls,
     pub(super) coverage: Option<&'a Collector>,
+    /// The source of the runs, if they are experiments.
+    pub(super) dispatcher: Option<&'a Dispatcher<'a>>,
     pub(super) boots: Option<&'a BootCosts>,
     /// Receives the runs of the search, but not those of the shrinker.
     pub(super) failures: Option<(&'a FailureStore, &'a Sweep<'a>)>,
@@ -41,17 +44,27 @@ impl<'a> SweepHost<'a> {
         settings: &SweepSettings,
         console: &Console<'c>,
     ) -> SweepHost<'a> {
-        let (clock, interrupted) = (console.clock, console.interrupted);
-        let deadline = settings.time_limit.map(|time_limit| clock() + time_limit);
-        let handler_timeout = settings.handler_timeout;
+        SweepHost {
+            deadline: settings.time_limit.map(|time_limit| (console.clock)() + time_limit),
+            handler_timeout: settings.handler_timeout,
+            ..SweepHost::without_limit(dir, controls, console)
+        }
+    }
+
+    pub(super) fn without_limit<'c: 'a>(
+        dir: &'a OutputDir,
+        controls: &'a Controls,
+        console: &Console<'c>,
+    ) -> SweepHost<'a> {
         SweepHost {
             dir,
-            clock,
-            interrupted,
-            deadline,
-            handler_timeout,
+            clock: console.clock,
+            interrupted: console.interrupted,
+            deadline: None,
+            handler_timeout: DEFAULT_TIMEOUT,
             controls,
             coverage: None,
+            dispatcher: None,
             boots: None,
             failures: None,
         }
@@ -65,7 +78,12 @@ impl SweepEnvironment for SweepHost<'_> {
 
     fn enough(&self) -> bool {
         let is_past_deadline = self.deadline.is_some_and(|deadline| self.clock() >= deadline);
-        (self.interrupted)() || is_past_deadline || self.dir.first_write_error().is_some()
+        // The time limit must not hide the findings of an earlier test.
+        let is_due = is_past_deadline && !self.dispatcher.is_some_and(Dispatcher::has_repetitions);
+        (self.interrupted)()
+            || is_due
+            || self.dispatcher.is_some_and(Dispatcher::is_done)
+            || self.dir.first_write_error().is_some()
     }
 
     fn watchdog(&self, thread: usize) -> Watchdog {
@@ -86,15 +104,19 @@ impl SweepEnvironment for SweepHost<'_> {
     ) -> Result<FinishedRun, PlanError> {
         let handles = &handles.clone().with_controls(self.controls);
         let mut executor = Executor::new(subject, self.clock, watchdog).with_handles(handles);
-        if self.failures.is_some() && subject.starts_programs() {
-            let (started, run) = (self.clock(), executor.run(plan, reader));
-            if let Some(boots) = self.boots {
-                boots.add_run(handles, self.clock().saturating_sub(started));
-            }
-            run
-        } else {
-            executor.run_without_history(plan, reader)
+        let Some((_, sweep)) = self.failures.filter(|_| subject.starts_programs()) else {
+            return executor.run_without_history(plan, reader);
+        };
+        let (started, run) = (self.clock(), executor.run(plan, reader));
+        if let Some(boots) = self.boots {
+            boots.add_run(handles, self.clock().saturating_sub(started));
         }
+        let mut run = run?;
+        if let Some(dispatcher) = self.dispatcher {
+            let scenario = &sweep.lanes[0].called;
+            dispatcher.complete_run(&mut run, scenario, &mut |plan| executor.run(plan, None))?;
+        }
+        Ok(run)
     }
 
     fn ended(&self, task: Task, run: &FinishedRun) {

@@ -22,18 +22,19 @@ pub(super) fn deadline(mode: ShrinkMode, console: &Console<'_>) -> Option<Durati
     Some((console.clock)().saturating_add(limit))
 }
 
-/// Measures until `deadline`, if there is one. Returns the exit code of the sweep.
+/// Measures until `deadline`, if there is one. Returns `exit`, unless the sweep was interrupted.
 pub(super) fn measure_failures(
     catalogue: &Catalogue,
     summary: &Summary,
     failures: &[Finding],
     (host, deadline): (&SweepHost<'_>, Option<Duration>),
+    exit: Exit,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     if summary.state == SweepStatus::Interrupted {
         return Ok(Exit::Interrupted);
     }
-    let (host, exit) = (SweepHost { deadline, ..*host }, super::output::sweep_exit_code(summary));
+    let host = SweepHost { deadline, ..*host };
     if deadline.is_none() {
         return Ok(exit);
     }

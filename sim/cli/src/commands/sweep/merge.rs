@@ -4,6 +4,7 @@
 
 use super::args::MergeArgs;
 use super::host::SweepHost;
+use super::measuring::measure_failures;
 use super::recheck::{RecheckResults, ShardResult};
 use super::report::{ReportOptions, print_sweep_report};
 use super::shrinking::{Finalizer, ShrinkMode};
@@ -12,12 +13,12 @@ use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::limits::job_count;
+use crate::ops::test_result::{TestResult, warning_file};
 use crate::output::formatting::{format_number, shell_quote_path, to_single_line};
 use squall_explore::sweep::failures::FailureStore;
 use squall_explore::sweep::{
     Finding, Findings, OutputDir, Shard, Summary, SweepStatus, read_output_dir,
 };
-use squall_explore::watchdog::DEFAULT_TIMEOUT;
 use std::fs;
 use std::path::Path;
 
@@ -34,20 +35,12 @@ pub(crate) fn merge(
     let jobs = job_count(options.jobs)?;
     let shard_results = read_shard_results(catalogue, options)?;
     let mut merged = merge_summaries(&shard_results)?;
+    let mut test = merge_tests(&shard_results)?;
     let coverage = code_coverage::read_shards(&shard_results)?;
     let dir = OutputDir::open(Path::new(&options.out))?;
     dir.recover()?;
-    let host = SweepHost {
-        dir: &dir,
-        clock: console.clock,
-        interrupted: console.interrupted,
-        deadline: None,
-        handler_timeout: DEFAULT_TIMEOUT,
-        controls: &Default::default(),
-        coverage: None,
-        boots: None,
-        failures: None,
-    };
+    let controls = Default::default();
+    let host = SweepHost::without_limit(&dir, &controls, console);
     let mut rechecked = RecheckResults::default();
     for shard_result in &shard_results {
         rechecked.recheck_shard(catalogue, shard_result, &host)?;
@@ -58,19 +51,21 @@ pub(crate) fn merge(
     merge_failures(options, &finished.variants).map_err(CliError::Usage)?;
     (merged.groups, merged.unshrunk) = (finished.groups, finished.unshrunk);
     let problems = describe_incomplete_shards(&shard_results, &merged.shards);
-    let exit = match problems.is_empty() {
-        true => output::sweep_exit_code(&merged),
-        false => output::sweep_exit_code(&merged).max_severity(Exit::Undecided),
-    };
-    merged.exit = exit.code();
     merged.state =
         if problems.is_empty() { SweepStatus::Finished } else { SweepStatus::Interrupted };
+    let least = if problems.is_empty() { Exit::Fine } else { Exit::Undecided };
+    let exit = output::conclude(&mut merged, test.as_mut()).max_severity(least);
+    merged.exit = exit.code();
+    copy_warnings(test.as_ref(), &options.dirs, &dir);
     code_coverage::remove_files(&dir)?;
     let coverage = code_coverage::write_files(&coverage, &dir);
     let paths = output::host_paths(&merged, &options.out, console);
     let failures = super::shrinking::with_variants(&merged.groups, &finished.variants);
     let divergence = copy_recorded_traces(&failures, &rechecked, &dir)
-        .and_then(|others| output::write_results(catalogue, &merged, &others, &host, &paths));
+        .and_then(|others| output::write_traces(catalogue, &others, &host))
+        .and_then(|cause| {
+            output::write_results(&merged, test.as_ref(), &dir, &paths).map(|()| cause)
+        });
     let command = format_command(options, &console.program);
     let (out, json, obstacles) = (options.out.as_str(), options.json, finished.obstacles);
     let report_options = ReportOptions {
@@ -82,6 +77,7 @@ pub(crate) fn merge(
         obstacles,
         faults: finished.faults,
         variants: finished.variants,
+        test,
     };
     print_sweep_report(&merged, coverage.as_ref(), &report_options, console)?;
     console.flush()?;
@@ -93,8 +89,31 @@ pub(crate) fn merge(
         cause.report_divergence(console);
         return Ok(exit.max_severity(Exit::Nondeterministic));
     }
-    super::measuring::measure_failures(catalogue, &merged, &failures, (&host, deadline), console)?;
+    measure_failures(catalogue, &merged, &failures, (&host, deadline), exit, console)?;
     Ok(exit)
+}
+
+/// Adds up the results of `squall test`, if the shards have any.
+fn merge_tests(shard_results: &[ShardResult<'_>]) -> Result<Option<TestResult>, CliError> {
+    let mut merged: Option<TestResult> = None;
+    for shard in shard_results {
+        match (TestResult::read(Path::new(shard.name))?, &mut merged) {
+            (Some(result), Some(sum)) => sum.merge(&result),
+            (Some(result), None) => merged = Some(result),
+            (None, _) => {}
+        }
+    }
+    Ok(merged)
+}
+
+/// Copies the repro of each warning from the first shard that has it.
+fn copy_warnings(test: Option<&TestResult>, shards: &[String], dir: &OutputDir) {
+    for warning in test.iter().flat_map(|test| &test.warnings) {
+        let read = |shard| fs::read_to_string(Path::new(shard).join(warning_file(warning))).ok();
+        if let Some(text) = shards.iter().find_map(read) {
+            super::test::write_warning(dir, warning, &text);
+        }
+    }
 }
 
 fn format_command(options: &MergeArgs, program: &str) -> String {

@@ -5,6 +5,7 @@ mod boots;
 mod code_coverage;
 mod crash_points;
 mod exhaustive;
+mod experiments;
 mod github;
 mod host;
 mod junit;
@@ -18,9 +19,11 @@ mod report;
 mod resume;
 mod shard;
 mod shrinking;
+mod test;
 
 pub(crate) use args::{MergeArgs, SweepArgs};
 pub(crate) use merge::merge;
+pub(crate) use test::{TestArgs, test};
 
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
@@ -32,6 +35,7 @@ use crate::ops::skipping::select_runnable_scenarios;
 use crate::output::formatting::{format_count, shell_quote};
 use args::SweepStrategy;
 use code_coverage::CoverageSummary;
+use experiments::Dispatcher;
 use host::SweepHost;
 use progress::ProgressReporter;
 use report::{ReportOptions, print_sweep_report};
@@ -43,13 +47,14 @@ use squall_explore::controls::Controls;
 use squall_explore::sweep::failures::FailureStore;
 use squall_explore::sweep::{
     CrashPointResult, ExhaustiveOptions, Findings, KnownFailures, OutputDir, OutputDirError,
-    Progress, RunSpace, Shard, Strategy, StrategyKind, Sweep, SweepError, SweepParams, SweepStatus,
-    Variant, search_exhaustively, sweep as run_all,
+    Progress, RunSpace, Shard, Strategy, StrategyKind, Summary, Sweep, SweepError, SweepParams,
+    SweepStatus, Variant, VariantSummary, search_exhaustively, sweep as run_all,
 };
 use std::mem::take;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
+use test::Test;
 
 const DEFAULT_SEEDS: RangeInclusive<u64> = 0..=999;
 /// How often the summary file is updated during a sweep.
@@ -77,70 +82,162 @@ pub(crate) fn sweep(
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let settings = SweepSettings::new(options)?;
-    let (sets, stop_after) = (options.settings(), options.stop_after);
+    let sets = options.settings();
     let chosen = select_runnable_scenarios(catalogue, &options.scenarios, &sets, console)?;
     let mut variants = build_variants(chosen, options.grid)?;
-    let pairs = pairs::Pairs::new(options, &settings, &mut variants)?;
+    let dispatcher = pairs::prepare(options, &settings, &mut variants)?
+        .map(|search| Dispatcher::new(Some(search), None, Duration::ZERO, console.clock));
+    let prepared = PreparedSweep { settings, variants, dispatcher, test: None };
+    run_sweep(catalogue, options, prepared, console)
+}
+
+/// A sweep whose scenarios have been loaded.
+struct PreparedSweep<'a, 'c> {
+    settings: SweepSettings,
+    variants: Vec<Variant<'a>>,
+    /// The source of the runs, if they are experiments.
+    dispatcher: Option<Dispatcher<'c>>,
+    test: Option<Test>,
+}
+
+fn run_sweep(
+    catalogue: &Catalogue,
+    options: &SweepArgs,
+    PreparedSweep { settings, variants, dispatcher, test }: PreparedSweep<'_, '_>,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
     let shard = shard::resolve_shard(options.shard.as_deref(), console.environment)?;
     let (known, dir) = (read_known_failures(options)?, OutputDir::open(Path::new(&options.out))?);
     let leftovers = dir.recover()?;
-    let seeds = if pairs.is_some() { 0..=u64::MAX } else { settings.seeds.clone() };
-    let given = (pairs, exhaustive::parse_options(options, &settings, &variants)?);
+    let seeds = if dispatcher.is_some() { 0..=u64::MAX } else { settings.seeds.clone() };
+    let exhaustive = exhaustive::parse_options(options, &settings, &variants)?;
     let space = RunSpace { lanes: variants.len(), seeds, shard };
     let (jobs, findings) = (settings.jobs, Findings::with_baseline(known.clone()));
     let controls = Controls::default();
     let host = SweepHost::new(&dir, &controls, &settings, console);
-    let mut search = Search::new(given, options, &settings, (&variants, shard), &host, console)?;
+    let mut search = match &dispatcher {
+        Some(dispatcher) => Search::Experiments(dispatcher, test.as_ref()),
+        None => Search::new(exhaustive, options, &settings, (&variants, shard), &host, console)?,
+    };
     // Restart the deadline, so that estimating an exhaustive search does not use up `--for`.
     let host = SweepHost::new(&dir, &controls, &settings, console);
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
     search.print_estimate(options.json, console)?;
+    let (sets, stop_after) = (options.settings(), options.stop_after);
     let mut sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
     resume::resume_killed_sweep(catalogue, &leftovers, &mut sweep, &host, console)?;
     let (swept, shards) = (sweep_params(options, &settings), &[sweep.space.shard]);
     let summary_builder = output::SummaryBuilder { swept: &swept, shards, variants: &sweep.lanes };
     let store = FailureStore::create(Path::new(&options.out), options.baseline.clone());
     let store = store.map_err(CliError::Usage)?;
-    let storing = SweepHost { failures: Some((&store, &sweep)), ..host };
+    let storing =
+        SweepHost { failures: Some((&store, &sweep)), dispatcher: dispatcher.as_ref(), ..host };
     let (progress, points, coverage) =
         run_with_progress(&sweep, &mut search, &storing, &summary_builder, &settings, console)?;
+    let mut report = ReportOptions::new(options, test.as_ref(), &console.program);
+    if let Some((test, dispatcher)) = test.as_ref().zip(dispatcher.as_ref()) {
+        test::write_warnings(dispatcher, &sweep, &dir);
+        let seeds = progress.tallies.last().expect("a test has seeds");
+        report.test = Some(test.result(dispatcher, seeds, &known));
+    } else if let Some(dispatcher) = &dispatcher
+        && let Some(search) = &dispatcher.state().search
+    {
+        pairs::print_summary(&search.summary(), options.json, console)?;
+    }
+    let mode = settings.shrink_mode(shard);
+    let ended = EndedSweep { sweep: &sweep, progress, points, coverage, store: &store, known };
+    ended.finish(
+        options,
+        &Finalizer { catalogue, host: &host, jobs, mode },
+        &summary_builder,
+        report,
+        console,
+    )
+}
 
-    let state = if (host.interrupted)() { SweepStatus::Interrupted } else { SweepStatus::Finished };
-    let finalizer = Finalizer { catalogue, host: &host, jobs, mode: settings.shrink_mode(shard) };
-    let deadline = measuring::deadline(finalizer.mode, console);
-    let mut finished = finalizer.finalize(&progress.findings, console)?;
-    let (obstacles, faults) = (take(&mut finished.obstacles), take(&mut finished.faults));
-    let variants = take(&mut finished.variants);
-    dir.record_message(store.save(variants.clone().into_iter().collect()));
-    let summary = summary_builder.build_summary(&progress, finished, state);
-    let failures = shrinking::with_variants(&summary.groups, &variants);
-    let paths = output::host_paths(&summary, &options.out, console);
-    output::note_secrets(&sweep.lanes, &failures, console);
-    let written = output::write_results(catalogue, &summary, &failures, &host, &paths);
-    let written = written.and_then(|divergence| {
-        if let Some(path) = options.baseline.as_ref().filter(|_| options.write_baseline) {
-            baseline::write_baseline(path, known, &failures)?;
+/// A sweep whose runs have ended.
+struct EndedSweep<'a> {
+    sweep: &'a Sweep<'a>,
+    progress: Progress,
+    points: Vec<CrashPointResult>,
+    coverage: Option<CoverageSummary>,
+    store: &'a FailureStore,
+    known: KnownFailures,
+}
+
+impl EndedSweep<'_> {
+    /// Shrinks the failures, writes the files and prints the report. Returns the exit code.
+    fn finish(
+        self,
+        options: &SweepArgs,
+        finalizer: &Finalizer<'_>,
+        summary_builder: &output::SummaryBuilder<'_>,
+        mut report: ReportOptions<'_>,
+        console: &mut Console<'_>,
+    ) -> Result<Exit, CliError> {
+        let EndedSweep { sweep, progress, points, coverage, store, known } = self;
+        let (catalogue, host, dir) = (finalizer.catalogue, finalizer.host, finalizer.host.dir);
+        let state =
+            if (host.interrupted)() { SweepStatus::Interrupted } else { SweepStatus::Finished };
+        let deadline = measuring::deadline(finalizer.mode, console);
+        let mut finished = finalizer.finalize(&progress.findings, console)?;
+        report.obstacles = take(&mut finished.obstacles);
+        report.faults = take(&mut finished.faults);
+        report.variants = take(&mut finished.variants);
+        dir.record_message(store.save(report.variants.clone().into_iter().collect()));
+        let mut summary = summary_builder.build_summary(&progress, finished, state);
+        let exit = output::conclude(&mut summary, report.test.as_mut());
+        let failures = shrinking::with_variants(&summary.groups, &report.variants);
+        let paths = output::host_paths(&summary, &options.out, console);
+        let warnings = report.test.iter().flat_map(|result| result.warnings.clone());
+        let findings = Vec::from_iter(failures.iter().cloned().chain(warnings));
+        output::note_secrets(&sweep.lanes, &findings, console);
+        let written = output::write_traces(catalogue, &failures, host).and_then(|divergence| {
+            output::write_results(&summary, report.test.as_ref(), dir, &paths)?;
+            if let Some(path) = options.baseline.as_ref().filter(|_| options.write_baseline) {
+                baseline::write_baseline(path, known, &findings)?;
+            }
+            dir.mark_reported(&|repro| resume::is_from_swept_scenario(sweep, repro))?;
+            Ok(divergence)
+        });
+        print_sweep_report(&summary, coverage.as_ref(), &report, console)?;
+        if options.crash_points.is_some() {
+            crash_points::report_crash_points(&points, dir, options.json, console)?;
         }
-        dir.mark_reported(&|repro| resume::is_from_swept_scenario(&sweep, repro))?;
-        Ok(divergence)
-    });
-    let command = options.format_rerun_command(&console.program);
-    let (out, json, limit) = (options.out.as_str(), options.json, Some(&options.limit));
-    let report_options =
-        ReportOptions { out, json, is_merge: false, command, limit, obstacles, faults, variants };
-    print_sweep_report(&summary, coverage.as_ref(), &report_options, console)?;
-    if options.crash_points.is_some() {
-        crash_points::report_crash_points(&points, &dir, options.json, console)?;
+        output::warn_about_earlier_repros(&failures, dir, &options.out, console)?;
+        github::report_to_github(&summary, &report, &paths, console)?;
+        // Check for write errors only now, so that the findings are printed even if writing failed.
+        if let Some(cause) = written? {
+            console.flush()?;
+            cause.report_divergence(console);
+            return Ok(Exit::Nondeterministic);
+        }
+        measuring::measure_failures(catalogue, &summary, &failures, (host, deadline), exit, console)
     }
-    output::warn_about_earlier_repros(&failures, &dir, out, console)?;
-    github::report_to_github(&summary, &report_options, &paths, console)?;
-    // Check for write errors only now, so that the findings are printed even if writing failed.
-    if let Some(cause) = written? {
-        console.flush()?;
-        cause.report_divergence(console);
-        return Ok(Exit::Nondeterministic);
-    }
-    measuring::measure_failures(catalogue, &summary, &failures, (&host, deadline), console)
+}
+
+/// Reports a test that ends before its first run, because its operations are not worth any.
+fn report_without_runs(
+    options: &SweepArgs,
+    settings: &SweepSettings,
+    shard: Shard,
+    test: &Test,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let (swept, dir) = (sweep_params(options, settings), OutputDir::open(Path::new(&options.out))?);
+    let builder = output::SummaryBuilder { swept: &swept, shards: &[shard], variants: &[] };
+    let (scenario, state) = (test.scenario().to_string(), SweepStatus::Finished);
+    let mut summary = Summary {
+        lanes: vec![VariantSummary { scenario, cell: Vec::new(), tally: Default::default() }],
+        ..builder.build_summary(&Progress::default(), FinalGroups::default(), state)
+    };
+    let mut report = ReportOptions::new(options, Some(test), &console.program);
+    let exit = output::conclude(&mut summary, Some(report.test.insert(test.result_without_runs())));
+    let paths = output::host_paths(&summary, &options.out, console);
+    output::write_results(&summary, report.test.as_ref(), &dir, &paths)?;
+    print_sweep_report(&summary, None, &report, console)?;
+    github::report_to_github(&summary, &report, &paths, console)?;
+    Ok(exit)
 }
 
 fn read_known_failures(options: &SweepArgs) -> Result<KnownFailures, CliError> {
@@ -166,32 +263,27 @@ fn build_strategy<'a>(
 /// How a sweep chooses its runs.
 enum Search<'a> {
     Planned(Box<dyn Strategy + 'a>),
-    /// The flag is that of `--json`.
-    Pairs(Box<pairs::Pairs>, bool),
-    Exhaustive {
-        options: ExhaustiveOptions,
-        estimate: Option<u64>,
-    },
+    Experiments(&'a Dispatcher<'a>, Option<&'a Test>),
+    Exhaustive { options: ExhaustiveOptions, estimate: Option<u64> },
 }
 
 impl<'a> Search<'a> {
     fn new(
-        (pairs, exhaustive): (Option<pairs::Pairs>, Option<ExhaustiveOptions>),
+        exhaustive: Option<ExhaustiveOptions>,
         options: &SweepArgs,
         settings: &SweepSettings,
         runs: (&[Variant<'a>], Shard),
         host: &SweepHost<'_>,
         console: &mut Console<'_>,
     ) -> Result<Self, CliError> {
-        if let Some(pairs) = pairs {
-            return Ok(Search::Pairs(pairs.into(), options.json));
-        }
         match (exhaustive, options.strategy) {
             (Some(search), _) => Search::exhaustive(search, settings, runs, host),
             (None, SweepStrategy::Random(kind)) => {
                 build_strategy(kind, runs.0, console).map(Search::Planned)
             }
-            (None, _) => unreachable!("an exhaustive search has a bound, and pairs are planned"),
+            (None, _) => {
+                unreachable!("an exhaustive search has a bound, and experiments a dispatcher")
+            }
         }
     }
 
@@ -241,7 +333,11 @@ fn run_with_progress(
     code_coverage::remove_files(host.dir)?;
     let (collector, boots) = (Collector::default(), boots::BootCosts::default());
     let host = &SweepHost { coverage: Some(&collector), boots: Some(&boots), ..*host };
+    let test = if let Search::Experiments(_, test) = search { *test } else { None };
     let save_summary = |progress: &Progress| {
+        if let Some((test, dispatcher)) = test.zip(host.dispatcher) {
+            test.save_progress(dispatcher, host.dir);
+        }
         if let Some((store, _)) = host.failures {
             host.dir.record_message(store.save(Default::default()));
         }
@@ -258,7 +354,7 @@ fn run_with_progress(
     save_summary(&Progress::initial(sweep))?;
     let runs = match search {
         Search::Planned(_) => Some(sweep.space.run_count()).filter(|runs| *runs < u64::MAX),
-        Search::Exhaustive { .. } | Search::Pairs(..) => None,
+        Search::Exhaustive { .. } | Search::Experiments(..) => None,
     };
     let mut reporter = ProgressReporter::new(console, runs, settings.time_limit);
     let mut last_saved = (console.clock)();
@@ -278,8 +374,8 @@ fn run_with_progress(
         }
     };
     let progress = match search {
-        Search::Pairs(pairs, _) => {
-            run_all(sweep, &mut **pairs, host, &mut on_progress).map(|done| (done, Vec::new()))
+        Search::Experiments(dispatcher, _) => {
+            run_all(sweep, dispatcher, host, &mut on_progress).map(|done| (done, Vec::new()))
         }
         Search::Planned(strategy) => {
             run_all(sweep, &mut **strategy, host, &mut on_progress).map(|done| (done, Vec::new()))
@@ -290,9 +386,6 @@ fn run_with_progress(
     };
     reporter.finish();
     let (progress, points) = progress?;
-    if let Search::Pairs(pairs, as_json) = search {
-        pairs.print_summary(*as_json, console)?;
-    }
     if let Some(note) = boots.describe() {
         console.eprint_line(&format!("squall: {note}"));
     }
@@ -333,8 +426,6 @@ impl SweepSettings {
         let is_bounded = options.seeds.is_some() || time_limit.is_none() || bound.is_some();
         let handler_timeout = options.limit.parse_handler_timeout()?;
         let shrink_limit = options.shrinking.time_limit()?;
-        // An experiment is as small as it can be.
-        let shrink_limit = if is_pairs { None } else { shrink_limit };
         Ok(SweepSettings {
             seeds,
             bound,
@@ -386,12 +477,14 @@ fn print_heading(
     let seeds = match settings.is_bounded {
         _ if options.crash_points.is_some() => format!("seed {first}, every crash point"),
         _ if options.strategy == SweepStrategy::Pairs => format!("seed {first}, experiments"),
+        _ if options.strategy == SweepStrategy::Test => "test".to_string(),
         _ if settings.bound.is_some() && first == last => format!("seed {first}"),
         true => format!("seeds {first} to {last}"),
         false => format!("seeds from {first}"),
     };
     let description = match variants {
         [variant] => variant.called.clone(),
+        [variant, _] if options.strategy == SweepStrategy::Test => variant.called.clone(),
         variants if options.grid => format_count(variants.len() as u64, "cell"),
         variants => format_count(variants.len() as u64, "scenario"),
     };
@@ -409,9 +502,11 @@ fn print_heading(
         "{seeds} · {description}{shard_label} · {jobs}{time_limit} · results in {}",
         shell_quote(&options.out)
     );
-    match options.json {
-        true => console.eprint_line(&line),
-        false => console.print_title(&line)?,
+    // The first line of a test's output is its result.
+    if options.json || options.strategy == SweepStrategy::Test {
+        console.eprint_line(&line);
+    } else {
+        console.print_title(&line)?;
     }
     Ok(())
 }

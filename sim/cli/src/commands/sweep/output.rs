@@ -13,7 +13,9 @@ use crate::host::paths::HostPaths;
 use crate::ops::determinism::Cause;
 use crate::ops::repro_file;
 use crate::ops::secrets;
+use crate::ops::test_result::TestResult;
 use crate::output::formatting::{format_count, shell_quote_path};
+use serde::Serialize;
 use serde_json::{Value, json};
 use squall_config::programs::Config;
 use squall_engine::scenario::Waiver;
@@ -66,6 +68,18 @@ impl SummaryBuilder<'_> {
         };
         summary
     }
+}
+
+/// Returns the exit code of a sweep or a test that ran to completion. Completes the result of a
+/// test, and stores its exit code in the summary.
+pub(super) fn conclude(summary: &mut Summary, test: Option<&mut TestResult>) -> Exit {
+    let Some(test) = test else { return sweep_exit_code(summary) };
+    super::test::sort_groups(&mut summary.groups);
+    let exit = test.conclude(summary);
+    if summary.state != SweepStatus::Interrupted {
+        summary.exit = exit.code();
+    }
+    exit
 }
 
 /// Returns the exit code of a sweep that ran to completion.
@@ -142,29 +156,48 @@ pub(super) fn note_secrets(lanes: &[Variant<'_>], failures: &[Finding], console:
     secrets::note_names(&Vec::from_iter(names), console);
 }
 
-/// Writes the traces of the `traced` groups, then the reports and the summary. Returns the cause if
-/// a traced run did not reproduce its recorded result.
-pub(super) fn write_results(
+/// Writes the trace of each group. Returns the cause if a run did not reproduce its result.
+pub(super) fn write_traces(
     catalogue: &Catalogue,
-    summary: &Summary,
-    traced: &[Finding],
+    groups: &[Finding],
     host: &SweepHost<'_>,
-    paths: &HostPaths,
 ) -> Result<Option<Cause>, CliError> {
-    let dir = host.dir;
-    if let Some(message) = dir.first_write_error() {
+    if let Some(message) = host.dir.first_write_error() {
         return Err(CliError::Usage(message));
     }
     let mut divergence = None;
-    for group in traced {
-        divergence = divergence.or(write_trace(catalogue, dir, group, host)?);
+    for group in groups {
+        divergence = divergence.or(write_trace(catalogue, host.dir, group, host)?);
+    }
+    Ok(divergence)
+}
+
+/// Writes the reports, and then the summary.
+pub(super) fn write_results(
+    summary: &Summary,
+    test: Option<&TestResult>,
+    dir: &OutputDir,
+    paths: &HostPaths,
+) -> Result<(), CliError> {
+    #[derive(Serialize)]
+    struct TestSummary<'a> {
+        #[serde(flatten)]
+        summary: &'a Summary,
+        test: &'a TestResult,
     }
     let mut coverage = coverage_json(summary).to_string();
     coverage.push('\n');
     dir.write("coverage.json", coverage.as_bytes())?;
-    dir.write("junit.xml", paths.redact(&super::junit::format_junit_report(summary)).as_bytes())?;
-    dir.write_summary(summary)?;
-    Ok(divergence)
+    let junit = super::junit::format_junit_report(summary, test);
+    dir.write("junit.xml", paths.redact(&junit).as_bytes())?;
+    match test {
+        Some(test) => {
+            let text = squall_explore::pretty(&TestSummary { summary, test }) + "\n";
+            dir.write("summary.json", text.as_bytes())?;
+        }
+        None => dir.write_summary(summary)?,
+    }
+    Ok(())
 }
 
 /// Prints a notice if the output directory `out` holds repros that belong to none of `groups`.

@@ -1,6 +1,6 @@
 //! Prints the final report of a sweep, as text or JSON.
 
-use super::args::SweepStrategy;
+use super::args::{SweepArgs, SweepStrategy};
 use super::code_coverage::CoverageSummary;
 use super::exhaustive;
 use super::output::{
@@ -8,8 +8,10 @@ use super::output::{
     sweep_exit_code,
 };
 use super::shrinking::Variants;
+use super::test::Test;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
+use crate::ops::test_result::TestResult;
 use crate::options::LimitArgs;
 use crate::output::formatting::{
     format_count, format_duration, format_number, shell_quote, shell_quote_path,
@@ -49,9 +51,27 @@ pub(super) struct ReportOptions<'a> {
     /// The number of faults in each shrunk run, including dropped messages, by file stem.
     pub(super) faults: BTreeMap<String, u64>,
     pub(super) variants: Variants,
+    /// The result, if the sweep is that of `squall test`.
+    pub(super) test: Option<TestResult>,
 }
 
-impl ReportOptions<'_> {
+impl<'a> ReportOptions<'a> {
+    /// Returns the options of a sweep that has no results yet.
+    pub(super) fn new(options: &'a SweepArgs, test: Option<&Test>, program: &str) -> Self {
+        ReportOptions {
+            out: &options.out,
+            json: options.json,
+            is_merge: false,
+            command: test
+                .map_or_else(|| options.format_rerun_command(program), |own| own.command.clone()),
+            limit: Some(&options.limit),
+            obstacles: BTreeMap::new(),
+            faults: BTreeMap::new(),
+            variants: Variants::new(),
+            test: None,
+        }
+    }
+
     fn variants_of(&self, group: &Finding) -> impl Iterator<Item = &Finding> {
         self.variants.get(&group.stem).into_iter().flatten()
     }
@@ -79,10 +99,19 @@ pub(super) fn print_sweep_report(
         if let Some(coverage) = coverage {
             console.print_line(&coverage.to_json().to_string())?;
         }
+        if let Some(test) = &options.test {
+            let mut line = json!(test);
+            line["version"] = VERSION.into();
+            line["kind"] = "test".into();
+            console.print_line(&line.to_string())?;
+        }
         return console.print_line(&summary_json(summary, options).to_string());
     }
     let paint = console.paint;
-    let mut lines = vec![String::new(), format_verdict(summary, options.is_merge, paint)];
+    let mut lines = match &options.test {
+        Some(test) => vec![test.format_headline(summary.exit, paint)],
+        None => vec![String::new(), format_verdict(summary, options.is_merge, paint)],
+    };
     if let [variant] = summary.lanes.as_slice() {
         let covered = exhaustive::describe_coverage(summary, variant);
         lines.extend(covered.iter().map(|line| format!("  {line}")));
@@ -98,9 +127,14 @@ pub(super) fn print_sweep_report(
         let obstacles = options.obstacles.get(&group.stem).map_or(&[][..], Vec::as_slice);
         lines.extend(format_obstacles(obstacles, 5, paint).iter().map(|line| paint.dim(line)));
     }
-    lines.extend(format_variants(summary, paint));
-    let gaps: Vec<Gap> = summary.lanes.iter().flat_map(|it| printed_gaps(summary, it)).collect();
-    lines.extend(tally::format_gap_hint(&gaps, paint));
+    if let Some(test) = &options.test {
+        lines.extend(test.format_details(summary, options.out, paint));
+    } else {
+        lines.extend(format_variants(summary, paint));
+        let gaps: Vec<Gap> =
+            summary.lanes.iter().flat_map(|it| printed_gaps(summary, it)).collect();
+        lines.extend(tally::format_gap_hint(&gaps, paint));
+    }
     lines.extend(unshrunk_warning(summary));
     lines.extend(coverage.map(|coverage| coverage.format(options.out)).unwrap_or_default());
     lines.extend(format_next_commands(summary, options, console));
@@ -360,8 +394,11 @@ fn format_next_commands(
         .take(MAX_RERUN_COMMANDS)
         .map(|group| format_rerun_command(summary, group, options, &console.program))
         .collect();
-    if !summary.groups.iter().any(Finding::is_new_failure) && sweep_exit_code(summary) != Exit::Fine
-    {
+    let has_passed = match options.test {
+        Some(_) => summary.exit == Exit::Fine.code(),
+        None => sweep_exit_code(summary) == Exit::Fine,
+    };
+    if !summary.groups.iter().any(Finding::is_new_failure) && !has_passed {
         commands.push(options.command.clone());
     }
     let line = |name: &str, command: &str| {
@@ -376,7 +413,8 @@ fn format_next_commands(
         lines.push(line("watch", &format!("{program} replay {file}{flags}")));
         // A run without a verdict has no violation to shrink or explain.
         if !matches!(first.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps) {
-            let (name, verb) = if summary.swept.strategy == SweepStrategy::Pairs.name() {
+            let is_pairs = summary.swept.strategy == SweepStrategy::Pairs.name();
+            let (name, verb) = if is_pairs || options.test.is_some() && first.shrunk.is_none() {
                 ("fixed?", "verify")
             } else if first.shrunk.is_some() {
                 ("why", "explain")
@@ -389,7 +427,10 @@ fn format_next_commands(
         lines.push(line("triage", &format!("{program} replay {dir}{flags}")));
         lines.push(line("report", &format!("{program} report {dir}{flags}")));
     }
-    if lines.is_empty() && is_plain_pass(summary) {
+    if lines.is_empty() && options.test.is_some() {
+        let dir = shell_quote_path(options.out);
+        lines.push(line("report", &format!("{} report {dir}", console.program)));
+    } else if lines.is_empty() && is_plain_pass(summary) {
         lines
             .push(line("next", "in Rust protocols, `--strategy portfolio` finds rare bugs sooner"));
     }
@@ -482,7 +523,9 @@ fn summary_json(summary: &Summary, options: &ReportOptions<'_>) -> Value {
     let sum = |field: fn(&Tally) -> u64| -> u64 {
         summary.lanes.iter().map(|variant| field(&variant.tally)).fold(0, u64::saturating_add)
     };
-    let gaps = summary.lanes.iter().filter(|variant| !variant.tally.gaps().is_empty());
+    // A test has its gaps in its own line.
+    let lanes = if options.test.is_some() { &[] } else { &summary.lanes[..] };
+    let gaps = lanes.iter().filter(|variant| !variant.tally.gaps().is_empty());
     let gaps: serde_json::Map<String, Value> = gaps
         .map(|variant| (variant_name(variant), tally::gaps_json(&coverage_gaps(summary, variant))))
         .collect();
@@ -494,7 +537,10 @@ fn summary_json(summary: &Summary, options: &ReportOptions<'_>) -> Value {
     for variant in &summary.lanes {
         let totals = variant.tally.observations();
         if !totals.is_empty() {
-            observations.insert(variant_name(variant), with_observations(json!({}), &totals));
+            // A test has two lanes with one name.
+            let is_taken = observations.contains_key(&variant_name(variant));
+            let name = variant_name(variant) + if is_taken { " seeds" } else { "" };
+            observations.insert(name, with_observations(json!({}), &totals));
         }
     }
     let fields = json!({

@@ -5,11 +5,12 @@ use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::output::formatting::format_count;
+use squall_engine::subject::{PlanKey, ProgramPlan};
 use squall_explore::Executor;
 use squall_explore::repro::Origin;
 use squall_explore::shrink::Obstacle;
 use squall_explore::sweep::{
-    FailureGroup, Finding, Findings, MergedGroups, ShrinkOptions, SweepEnvironment,
+    FailureGroup, Finding, Findings, MergedGroups, Sample, ShrinkOptions, SweepEnvironment,
     shrink_and_merge,
 };
 use std::collections::BTreeMap;
@@ -57,6 +58,29 @@ pub(super) struct FinalGroups {
 impl Finalizer<'_> {
     /// Shrinks the findings if the mode requires it, and writes their repro files.
     pub(super) fn finalize(
+        &self,
+        findings: &Findings,
+        console: &mut Console<'_>,
+    ) -> Result<FinalGroups, CliError> {
+        let groups = findings.groups_with_samples();
+        let is_experiment = |samples: &[Sample]| {
+            samples.iter().all(|sample| ProgramPlan(&sample.repro.plan).has(PlanKey::Experiment))
+        };
+        if !groups.iter().any(|(_, samples)| is_experiment(samples)) {
+            return self.shrink_and_write(findings, console);
+        }
+        // An experiment is as small as it can be.
+        let mut experiments = findings.clone();
+        let mut others = findings.clone();
+        experiments.retain(&is_experiment);
+        others.retain(&|samples| !is_experiment(samples));
+        let mut finished = self.shrink_and_write(&others, console)?;
+        finished.groups.splice(0..0, self.write_unshrunk(&experiments, 1)?.groups);
+        finished.groups.sort_by_key(|group| !group.is_new_failure());
+        Ok(finished)
+    }
+
+    fn shrink_and_write(
         &self,
         findings: &Findings,
         console: &mut Console<'_>,

@@ -103,19 +103,19 @@ impl DeclaredOperations for Variation {
     fn vary_experiment(
         &self,
         plan: &Plan,
-        _: Option<&str>,
+        field: Option<&str>,
         run: &mut dyn FnMut(Plan) -> Option<Outcome>,
     ) {
-        squall_experiments::vary(plan, run);
+        squall_experiments::vary(plan, field, run);
     }
 
     fn derive(
         &self,
         document: &Document,
         options: RunOptions<'_>,
-        _: &mut dyn FnMut(usize, usize) -> std::ops::ControlFlow<()>,
+        on_progress: &mut dyn FnMut(usize, usize) -> std::ops::ControlFlow<()>,
     ) -> Result<Derivation, ScenarioError> {
-        crate::subject::derivation::derive(document, &options)
+        crate::subject::derivation::derive(document, &options, on_progress)
     }
 
     fn simplify(&self, config: &Value, operation: &Value) -> Vec<Value> {

@@ -1,0 +1,90 @@
+//! Formats the parts of a test's report that a sweep lacks.
+
+use crate::commands::sweep::pairs::format_notes;
+use crate::host::console::OutputStyle;
+use crate::host::exit::Exit;
+use crate::ops::test_result::{TestResult, warning_file};
+use crate::output::formatting::{format_count, format_number, shell_quote_path};
+use crate::output::table::{format_paragraph, format_row};
+use crate::output::verdict::format_warning_hint;
+use squall_explore::sweep::Summary;
+
+/// How many masked fields the report names.
+const MASKED_MAX: usize = 12;
+
+impl TestResult {
+    pub(in crate::commands::sweep) fn format_headline(
+        &self,
+        exit: u8,
+        paint: OutputStyle,
+    ) -> String {
+        let is_whole = self.notices.is_empty() && self.warnings.iter().all(|own| own.known);
+        if exit == Exit::Violated.code() {
+            paint.failure(&self.headline)
+        } else if exit == Exit::Fine.code() && is_whole {
+            paint.success(&self.headline)
+        } else {
+            paint.warning(&self.headline)
+        }
+    }
+
+    /// Formats the warnings, numbered after the groups of failures.
+    fn format_warnings(&self, summary: &Summary, out: &str, paint: OutputStyle) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (number, warning) in (summary.groups.len() + 1..).zip(&self.warnings) {
+            let level = if warning.known { "known warning" } else { "warning" };
+            let (signature, runs) = (&warning.signature, format_count(warning.runs, "run"));
+            lines.push(format!("{number:>3}  {}, {level} · {runs}", paint.warning(signature)));
+            lines.extend(paint.wrap_message(&warning.sentence, 5));
+            let file = format!("{}/{}", out.trim_end_matches('/'), warning_file(warning));
+            lines.push(format!("     {}", paint.dim(&shell_quote_path(&file))));
+        }
+        lines
+    }
+
+    /// Formats what follows the groups of failures.
+    pub(in crate::commands::sweep) fn format_details(
+        &self,
+        summary: &Summary,
+        out: &str,
+        paint: OutputStyle,
+    ) -> Vec<String> {
+        let mut lines = self.format_warnings(summary, out, paint);
+        lines.push(String::new());
+        let mut tried = Vec::new();
+        for (kind, count) in &self.coverage.experiments {
+            let (done, planned) = (format_number(count.done), format_number(count.planned));
+            tried.push(format!("{done} of {planned} {kind}"));
+        }
+        if self.coverage.earlier > 0 {
+            tried.push(format!(
+                "{} of these in earlier tests",
+                format_number(self.coverage.earlier)
+            ));
+        }
+        lines.extend(format_row("tried", &tried, paint));
+        lines.extend(format_notes("excused", &self.excused, paint));
+        let masked =
+            summary.lanes.iter().flat_map(|own| own.tally.observations().rows.masked_fields);
+        let mut masked = Vec::from_iter(masked);
+        if masked.len() > MASKED_MAX {
+            let more = masked.drain(MASKED_MAX..).count();
+            masked.push(format!("{more} more in --json"));
+        }
+        lines.extend(format_row("masked", &masked, paint));
+        for notice in &self.notices {
+            lines.extend(format_paragraph(notice.severity.name(), &notice.message, paint));
+        }
+        if self.notices.iter().any(|notice| notice.code.is_some()) {
+            lines.extend(format_warning_hint(paint));
+        }
+        if self.coverage.operations.is_empty() {
+            let hint = "to find races and lost writes, add --api with an OpenAPI or .proto file, or \
+                        declare `config.operations`; see `squall help guide test`";
+            lines.extend(format_paragraph("hint", hint, paint));
+        } else if self.has_experiments && summary.groups.iter().any(|own| own.is_new_failure()) {
+            lines.extend(format_paragraph("hint", super::super::pairs::IGNORE_HINT, paint));
+        }
+        lines
+    }
+}

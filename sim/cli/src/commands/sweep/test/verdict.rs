@@ -1,0 +1,234 @@
+//! Decides the result of a test from its findings and its coverage.
+
+use crate::commands::sweep::exhaustive::has_all_shards;
+use crate::commands::sweep::output::{coverage_gaps, lacks_expected_violation};
+use crate::host::exit::Exit;
+use crate::ops::test_result::{Notice, Severity, TestResult};
+use crate::output::formatting::{format_count, format_number};
+use crate::output::tally::select_gaps;
+use squall_engine::scenario::Waiver;
+use squall_experiments::CoveredOperation;
+use squall_explore::RunVerdict;
+use squall_explore::sweep::{Finding, Summary, SweepStatus};
+
+/// The codes of the notices about a test's coverage.
+pub(super) const COVERAGE_CODES: [Waiver; 3] =
+    [Waiver::RemainingExperiments, Waiver::FailingWrites, Waiver::NothingReadBack];
+/// How many operations a notice names.
+const NAMES_MAX: usize = 8;
+
+fn reason_of(finding: &Finding) -> &str {
+    finding.signature.rsplit('/').next().unwrap_or_default()
+}
+
+/// Puts lost data before the other new failures.
+pub(in crate::commands::sweep) fn sort_groups(groups: &mut [Finding]) {
+    groups.sort_by_key(|group| !(group.is_new_failure() && reason_of(group) == "write-lost"));
+}
+
+fn notice(severity: Severity, message: &str) -> Notice {
+    Notice { severity, code: None, message: message.to_string() }
+}
+
+impl TestResult {
+    fn list_writes(&self) -> impl Iterator<Item = (&String, &CoveredOperation)> {
+        self.coverage.operations.iter().filter(|(_, operation)| operation.writes)
+    }
+
+    /// Returns true if there are writes, and each one has been seen to fail.
+    pub(super) fn has_only_failing_writes(&self) -> bool {
+        self.list_writes().next().is_some()
+            && self.list_writes().all(|(_, write)| write.works == Some(false))
+    }
+
+    fn has_remaining(&self) -> bool {
+        let total = self.coverage.total();
+        self.has_experiments && (total.done < total.planned || !self.coverage.is_surveyed)
+    }
+
+    /// Returns why a test without failures has not passed either.
+    fn find_emptiness(&self, summary: &Summary) -> Option<Notice> {
+        let has_compared =
+            if self.has_experiments { self.coverage.has_compared } else { self.seeds > 0 };
+        if self.is_trial_unfinished {
+            Some(notice(Severity::Undecided, "the time ended during the API trial; raise --for"))
+        } else if self.has_only_failing_writes() {
+            let message = "no write has succeeded; to log in or to set arguments, see `squall \
+                           help guide api`";
+            Some(notice(Severity::Vacuous, message))
+        } else if has_compared {
+            None
+        } else if self.has_remaining() || !self.has_experiments {
+            let message = "the time ended before anything was compared; raise --for";
+            Some(notice(Severity::Undecided, message))
+        } else {
+            // Another shard may have the experiments that compare something.
+            let message = "no experiment has tested anything; add a read that shows the writes";
+            has_all_shards(summary).then(|| notice(Severity::Vacuous, message))
+        }
+    }
+
+    fn list_coverage_notices(&self) -> Vec<Notice> {
+        let mut notices = Vec::new();
+        let mut add = |code: Waiver, problem: String| {
+            let code = code.name().to_string();
+            if !self.allowed.contains(&code) {
+                let is_denied = self.denied.contains(&code);
+                let severity = if is_denied { Severity::Denied } else { Severity::Warning };
+                let message = format!("{code}: {problem}");
+                notices.push(Notice { severity, code: Some(code), message });
+            }
+        };
+        if self.has_remaining() {
+            let total = self.coverage.total();
+            let left = format_count(total.planned.saturating_sub(total.done), "experiment");
+            let more = if self.coverage.is_surveyed { "" } else { " and some single requests" };
+            let problem = format!("{left}{more} had no turn; the same command continues with them");
+            add(Waiver::RemainingExperiments, problem);
+        }
+        let failing = self.list_writes().filter(|(_, write)| write.works == Some(false));
+        let mut names = Vec::from_iter(failing.map(|(name, _)| name.clone()));
+        let count = format_count(names.len() as u64, "write");
+        if names.len() > NAMES_MAX {
+            let more = names.drain(NAMES_MAX..).count();
+            names.push(format!("and {more} more"));
+        }
+        if !names.is_empty() {
+            add(Waiver::FailingWrites, format!("{count} never succeeded: {}", names.join(", ")));
+        }
+        if self.list_writes().any(|(_, write)| write.works == Some(true))
+            && (self.coverage.is_surveyed || !self.has_experiments)
+            && !self.list_writes().any(|(_, write)| write.is_read_back)
+        {
+            let problem = "no read shows the effect of a write, so lost writes go unnoticed; add a \
+                           `GET`, or name a read in `config.compare.reads`";
+            add(Waiver::NothingReadBack, problem.to_string());
+        }
+        notices
+    }
+
+    /// Lists the gaps and the warnings of the sweep's runs.
+    fn list_run_notices(&self, summary: &Summary, has_failed: bool) -> Vec<Notice> {
+        let mut notices: Vec<Notice> = Vec::new();
+        for (index, lane) in summary.lanes.iter().enumerate().filter(|(_, own)| own.tally.runs > 0)
+        {
+            let is_experiments = self.has_experiments && index == 0;
+            if !is_experiments && lacks_expected_violation(summary, lane) {
+                notices.push(notice(Severity::Vacuous, "the expected violation did not occur"));
+            }
+            for gap in select_gaps(&lane.tally, coverage_gaps(summary, lane), has_failed) {
+                let waiver = gap.waiver.map(|waiver| waiver.name().to_string());
+                let code = if gap.is_run_warning { Some(gap.label.clone()) } else { waiver };
+                // A few seeds can miss by chance what the experiments have covered.
+                let is_required = !self.has_experiments || code.is_none();
+                let severity = match (gap.is_denied, gap.is_vacuous && is_required) {
+                    (true, _) => Severity::Denied,
+                    (false, true) => Severity::Vacuous,
+                    (false, false) => Severity::Warning,
+                };
+                let is_superseded = is_experiments && !gap.is_run_warning
+                    || code.as_deref().is_some_and(|code| self.replaces_notice(code, severity));
+                if !is_superseded {
+                    notices.push(Notice { severity, code, message: gap.message() });
+                }
+            }
+        }
+        notices
+    }
+
+    /// Returns true if the test's own warnings or notices stand for a gap with this code.
+    fn replaces_notice(&self, code: &str, severity: Severity) -> bool {
+        let warnings = Vec::from_iter(self.warnings.iter().filter(|own| reason_of(own) == code));
+        let is_listed = severity != Severity::Denied || warnings.iter().all(|own| own.known);
+        !warnings.is_empty() && is_listed || code == Waiver::NothingReadBack.name()
+    }
+
+    fn describe_runs(&self) -> String {
+        let (total, seeds) = (self.coverage.total(), format_count(self.seeds, "seed"));
+        if !self.has_experiments {
+            return format!("{seeds} and no experiments");
+        }
+        let bound = if self.coverage.is_surveyed { "" } else { "at least " };
+        let planned = format_count(total.planned, "experiment");
+        format!("{} of {bound}{planned} and {seeds}", format_number(total.done))
+    }
+
+    fn describe_operations(&self) -> String {
+        let operations = &self.coverage.operations;
+        let working = operations.values().filter(|own| own.works == Some(true)).count() as u64;
+        match operations.len() as u64 {
+            0 => "there are no operations".to_string(),
+            all if self.is_trial_unfinished => {
+                format!("none of {} is ready", format_count(all, "operation"))
+            }
+            all => format!("{} of {} work", format_number(working), format_count(all, "operation")),
+        }
+    }
+
+    fn describe_findings(&self, summary: &Summary) -> String {
+        let is_violation = |group: &Finding| {
+            matches!(group.judgement, RunVerdict::Violated | RunVerdict::Otherwise)
+        };
+        let (violations, undecided): (Vec<&Finding>, _) = summary
+            .groups
+            .iter()
+            .filter(|own| own.is_new_failure())
+            .partition(|own| is_violation(own));
+        let mut parts = vec![match violations.len() as u64 {
+            0 if summary.groups.iter().any(|group| group.known) => "no new failure".to_string(),
+            0 => "no failure".to_string(),
+            count => format_count(count, "failure"),
+        }];
+        let warnings = self.warnings.iter().filter(|warning| !warning.known).count();
+        for (count, noun) in [(undecided.len(), "undecided group"), (warnings, "warning")] {
+            parts.extend((count > 0).then(|| format_count(count as u64, noun)));
+        }
+        parts.join(" and ")
+    }
+
+    /// Sets the notices and the headline, and returns the exit code.
+    pub(in crate::commands::sweep) fn conclude(&mut self, summary: &Summary) -> Exit {
+        let new_groups = summary.groups.iter().filter(|group| group.is_new_failure());
+        let mut exit =
+            new_groups.fold(Exit::Fine, |exit, group| exit.max_severity(group.judgement.into()));
+        let mut notices = Vec::new();
+        if summary.groups.is_empty() {
+            notices.extend(self.find_emptiness(summary));
+        }
+        notices.extend(self.list_coverage_notices());
+        notices.extend(self.list_run_notices(summary, exit != Exit::Fine));
+        let failing = notices.iter().find(|notice| notice.severity != Severity::Warning);
+        let prefix = match failing.filter(|_| exit == Exit::Fine) {
+            _ if summary.state == SweepStatus::Interrupted => "incomplete: ".to_string(),
+            Some(notice) => format!("{}: ", notice.severity.name()),
+            None => String::new(),
+        };
+        for notice in &notices {
+            exit = exit.max_severity(match notice.severity {
+                Severity::Warning => Exit::Fine,
+                Severity::Denied | Severity::Vacuous => Exit::Violated,
+                Severity::Undecided => Exit::Undecided,
+            });
+        }
+        let (findings, runs) = (self.describe_findings(summary), self.describe_runs());
+        self.headline = format!("{prefix}{findings} in {runs}; {}", self.describe_operations());
+        self.notices = notices;
+        exit
+    }
+
+    /// Adds the result of another shard.
+    pub(in crate::commands::sweep) fn merge(&mut self, other: &TestResult) {
+        self.coverage.merge(&other.coverage);
+        self.seeds = self.seeds.saturating_add(other.seeds);
+        self.is_trial_unfinished |= other.is_trial_unfinished;
+        for warning in &other.warnings {
+            match self.warnings.iter_mut().find(|own| own.stem == warning.stem) {
+                Some(own) => own.runs = own.runs.saturating_add(warning.runs),
+                None => self.warnings.push(warning.clone()),
+            }
+        }
+        for (excuse, operations) in &other.excused {
+            self.excused.entry(excuse.clone()).or_default().extend(operations.iter().cloned());
+        }
+    }
+}

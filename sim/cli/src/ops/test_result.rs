@@ -1,0 +1,87 @@
+//! The result of `squall test`, which its summary file has under the key `test`.
+
+use crate::host::exit::CliError;
+use serde::{Deserialize, Serialize};
+use squall_experiments::Covered;
+use squall_explore::files;
+use squall_explore::sweep::Finding;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// The subdirectory of the output directory that has the repros of warnings.
+pub(crate) const WARNINGS_DIRECTORY: &str = "warnings";
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct TestResult {
+    /// The verdict and the coverage, in one line.
+    pub(crate) headline: String,
+    pub(crate) notices: Vec<Notice>,
+    pub(crate) coverage: Covered,
+    /// The number of ordinary seeds that have run with the current programs.
+    pub(crate) seeds: u64,
+    /// The differences that experiments have found, but that may be intended.
+    pub(crate) warnings: Vec<Finding>,
+    /// The operations of the experiments that have passed by each excuse.
+    pub(crate) excused: BTreeMap<String, BTreeSet<String>>,
+    /// Whether the first of the summary's lanes has experiments. The last one has the seeds.
+    pub(crate) has_experiments: bool,
+    /// Whether the time ended before the operations were derived.
+    pub(crate) is_trial_unfinished: bool,
+    /// The codes of the notices that `checks.allow` and `checks.deny` cover.
+    pub(crate) allowed: Vec<String>,
+    pub(crate) denied: Vec<String>,
+}
+
+/// A gap in the coverage, or a warning of the runs.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Notice {
+    pub(crate) severity: Severity,
+    pub(crate) code: Option<String>,
+    pub(crate) message: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Severity {
+    Warning,
+    Denied,
+    Vacuous,
+    Undecided,
+}
+
+impl Severity {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Severity::Warning => "warning",
+            Severity::Denied => "denied",
+            Severity::Vacuous => "vacuous",
+            Severity::Undecided => "undecided",
+        }
+    }
+}
+
+/// Returns the path of a warning's repro within the output directory.
+pub(crate) fn warning_file(warning: &Finding) -> String {
+    format!("{WARNINGS_DIRECTORY}/{}.json", warning.stem)
+}
+
+impl TestResult {
+    /// Reads the result in an output directory. Returns `None` for that of `squall sweep`.
+    pub(crate) fn read(dir: &Path) -> Result<Option<TestResult>, CliError> {
+        #[derive(Deserialize)]
+        struct SummaryFile {
+            test: Option<TestResult>,
+        }
+        let path = dir.join("summary.json");
+        let invalid = |problem| CliError::Usage(format!("{}: {problem}", path.display()));
+        let text = files::read(&path).map_err(CliError::Usage)?;
+        let SummaryFile { test } = serde_json::from_str(&text)
+            .map_err(|error| invalid(format!("not a summary: {error}")))?;
+        let mut warnings = test.iter().flat_map(|result| &result.warnings);
+        if let Some(warning) = warnings.find(|own| own.stem.contains(std::path::is_separator)) {
+            return Err(invalid(format!("`{}` is not a file name", warning.stem)));
+        }
+        Ok(test)
+    }
+}

@@ -1,0 +1,102 @@
+//! What the plan of a repro remembers of its experiment's failure, so that a later pass counts only
+//! if it has made the same comparison.
+
+use crate::judge::{Judge, Nearest};
+use crate::{Experiment, Reason, Trial, Verdict};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use squall_config::programs::is_default;
+use squall_engine::plan::Plan;
+use squall_engine::run::Outcome;
+use squall_engine::subject::PlanKey;
+
+/// The key of a failure in `Comparison::survey`, which carries it out of the run.
+const KEY: &str = "failure";
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct RecordedFailure {
+    /// The reason code. If it is that of a warning, the plan fails with that warning.
+    pub(crate) reason: String,
+    /// The field that differed, as far as the sequential run has it. Statuses have no field.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) field: Option<String>,
+    /// Whether the field varied between sequential runs, and differed in a value that did not.
+    #[serde(skip_serializing_if = "is_default")]
+    was_varying: bool,
+    /// What the rules excused even in the failing run.
+    #[serde(skip_serializing_if = "is_default")]
+    excused: Vec<String>,
+}
+
+impl RecordedFailure {
+    pub(crate) fn new(reason: Reason, excused: Vec<String>) -> RecordedFailure {
+        RecordedFailure { reason: reason.code().to_string(), excused, ..Default::default() }
+    }
+
+    /// Returns what is known of the failure in a repro of release 0.1.5.
+    pub(crate) fn of_field(field: Option<&str>) -> RecordedFailure {
+        RecordedFailure { field: field.map(String::from), ..Default::default() }
+    }
+
+    pub(crate) fn with_field(mut self, judge: &Judge<'_>, nearest: &Nearest) -> RecordedFailure {
+        let difference = &nearest.differences[0];
+        if !difference.is_status() {
+            let fields = judge.masks.list_fields(&nearest.reference.state);
+            let mut field = difference.field.as_str();
+            while let (false, Some((parent, _))) = (fields.contains(field), field.rsplit_once('/'))
+            {
+                field = parent;
+            }
+            self.was_varying = judge.masks.is_varying(field);
+            self.field = fields.contains(field).then(|| field.to_string());
+        }
+        self
+    }
+
+    pub(crate) fn store_in(&self, verdict: &mut Verdict) {
+        verdict.comparison.survey = json!({ KEY: self });
+    }
+
+    /// Withdraws a verdict that does not show that this failure is gone.
+    pub(crate) fn review(&self, judge: &Judge<'_>, trial: &Trial, verdict: &mut Verdict) {
+        if let Some(failure) = &verdict.failure {
+            if let Reason::Warning(code) = failure.reason {
+                verdict.is_recorded_warning = code.name() == self.reason;
+                if !verdict.is_recorded_warning && !judge.denies(code) {
+                    let (code, sentence) = (code.name(), &failure.sentence);
+                    verdict.undecided =
+                        Some(format!("the failure has become `{code}`: {sentence}"));
+                }
+            }
+            return;
+        }
+        let mut excuses = verdict.comparison.excused.iter();
+        if let Some(excuse) = excuses.find(|excuse| !self.excused.contains(excuse)) {
+            verdict.undecided = Some(format!("the failure has given way to an excuse: {excuse}"));
+        } else if let Some(field) = &self.field
+            && verdict.is_effective
+            && !self.is_compared(field, judge, trial)
+        {
+            verdict.is_effective = false;
+            verdict.comparison.vacuous = Some(format!("`{field}` is no longer compared"));
+        }
+    }
+
+    fn is_compared(&self, field: &str, judge: &Judge<'_>, trial: &Trial) -> bool {
+        judge.masks.list_fields(&trial.state).contains(field)
+            && !judge.masks.is_skipped(field)
+            && (self.was_varying || !judge.masks.is_varying(field))
+    }
+}
+
+/// If an experiment has failed or warned, adds that to its plan. The plan then fails in both cases.
+pub fn record_failure(plan: &mut Plan, outcome: &Outcome) {
+    let comparison = outcome.stats.observations().comparison.unwrap_or_default();
+    if let Ok(Some(failure)) = Option::<RecordedFailure>::deserialize(&comparison.survey[KEY])
+        && let Some(experiment) = Experiment::of_plan(plan)
+    {
+        let experiment = Experiment { failure: Some(failure), ..experiment };
+        plan.config[PlanKey::Experiment.name()] = json!(experiment);
+    }
+}
