@@ -18,7 +18,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-RELEASE = "f44fb4f"
+RELEASE = "1c2b9be"
 ROOT = Path(__file__).resolve().parent.parent
 VERSIONS = ("release", "current")
 

@@ -14,13 +14,13 @@ FILES = {
     "check": ["squall_check"],
     "engine": ["squall_engine"],
     "explore": ["squall_explore"],
-    "front_ends": ["squall", "squall_cli", "squall_replay", "squall_scenarios"],
+    "front_ends": ["squall", "squall_cli", "squall_replay", "squall_runtime", "squall_scenarios"],
     "programs": ["squall_programs", "squall_tracer"],
     "protocols": ["squall_protocols", "squall_shared"],
 }
 ROOTS = [name for names in FILES.values() for name in names]
-# The items of `squall` that need its feature `cli`. `released_api/mod.rs` pins them.
-CLI_FEATURE_ITEMS = {"Catalogue", "Console", "Exit", "main", "run_command"}
+# The items of `squall` that need `cli` or `runtime`. `released_api/mod.rs` pins them.
+FEATURE_ITEMS = {"Catalogue", "Console", "Exit", "deploy", "main", "run_command"}
 PRELUDE = {"AsRef", "Box", "Clone", "Copy", "Default", "Eq", "Fn", "FnMut", "FnOnce", "Into"}
 PRELUDE |= {"IntoIterator", "Iterator", "Option", "Ord", "PartialEq", "Result", "Send", "Sized"}
 PRELUDE |= {"String", "Sync", "Vec"}
@@ -246,7 +246,7 @@ def walk(crate: Crate, module: Json, path: str) -> Iterator[tuple[str, list[str]
     """Yields each public module with its names, and records one path for each item."""
     members = sorted(crate.members(module), key=lambda member: member[0])
     if path == "squall":
-        members = [member for member in members if member[0] not in CLI_FEATURE_ITEMS]
+        members = [member for member in members if member[0] not in FEATURE_ITEMS]
     yield path, sorted({name for name, _ in members})
     for name, target in members:
         if target and str(target[1]["id"]) in target[0].json["paths"]:

@@ -18,7 +18,7 @@ mod snapshots;
 mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
-use operations::{api, comparisons, test_command};
+use operations::{api, comparisons, released, test_command};
 use std::process::{Command, ExitCode};
 
 macro_rules! trials {
@@ -93,6 +93,15 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         test_command::test_repeats_its_findings_and_has_a_baseline,
         test_command::warning_of_a_shard_has_a_repro_after_the_merge,
         test_command::test_without_a_successful_write_is_vacuous,
+    ]
+}
+
+fn released_trials() -> impl IntoIterator<Item = Trial> {
+    trials![
+        released::repros_of_experiments_and_of_a_rollout_keep_their_violations,
+        released::derived_scenario_still_runs,
+        released::baseline_still_matches_a_pair_and_a_lost_write,
+        released::sweep_of_pairs_still_merges_and_its_trace_opens,
     ]
 }
 
@@ -180,6 +189,7 @@ fn main() -> ExitCode {
     let required = std::env::var_os("SQUALL_REQUIRE_TRACING").is_some_and(|value| value == "1");
     let skip = !required && is_tracing_forbidden();
     let traced = traced.into_iter().chain(container_trials()).chain(api_trials());
+    let traced = traced.chain(released_trials());
     let trials = untraced_trials().chain(traced.map(|trial| trial.with_ignored_flag(skip)));
     let trials = trials.chain(server_trials(skip)).chain(slow_trials());
     libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()

@@ -2,6 +2,7 @@
 
 pub(crate) mod api;
 pub(crate) mod comparisons;
+pub(crate) mod released;
 pub(crate) mod test_command;
 
 use serde_json::{Value, json};

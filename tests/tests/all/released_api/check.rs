@@ -20,11 +20,11 @@ paths! {
     SetAnswer SetOp Shelf Single SplitMix64 Stack Survival SurvivalReport TextKv TextKvAnswer
     TextKvOp Transact TransactAnswer TransactOp TransactStep Transfer UniqueIds ValueDistribution
     Values Verdict WatchChecker WatchFlaw Watched WeakConsistency Weaker Whole Why Words Written
-    causal check_causal check_convergence check_convergence_since check_kafka_history check_pram
-    check_session_guarantee check_survival check_total_balance command converged converged_since
-    decode encode encode_json explain format is_linearizable kafka keeps linearizable
-    linearizable_in_turns linearizable_with_quantum model_name page pram render_page same_total
-    sequential survival txn verify_converged verify_convergence verify_links verify_order
+    alias causal check_causal check_convergence check_convergence_since check_kafka_history
+    check_pram check_session_guarantee check_survival check_total_balance command converged
+    converged_since decode encode encode_json explain format is_linearizable kafka keeps
+    linearizable linearizable_in_turns linearizable_with_quantum model_name page pram render_page
+    same_total sequential survival txn verify_converged verify_convergence verify_links verify_order
     verify_sequential verify_sequential_window verify_weak_consistency verify_weaker verify_window
 }
 paths! {

@@ -76,8 +76,8 @@ paths! {
 paths! {
     squall_engine::scenario::fault => Address AtSite BeforeSync Chance ClientSide Clock Clog
     Connection ConnectionAction Crash Damage DamageAction Degrade Direction Disk Dns Ends Exhaust
-    Fault FaultKind Hold Join Lag LinkEndpoints Membership Partition Pause Point Restart Shape Slow
-    Stall Strobe SyscallClass TOLD Target ThreadStall Trigger Unsynced Wipe name_faults
+    Fault FaultKind Hold Join Lag LinkEndpoints Membership Partition Pause Point Restart Rollout
+    Shape Slow Stall Strobe SyscallClass TOLD Target ThreadStall Trigger Unsynced Wipe name_faults
 }
 paths! {
     squall_engine::scenario::protocol_info => ASSERTIONS FINAL_READS Facts Form ISOLATION LATENCY
@@ -161,8 +161,8 @@ methods! { impl for squall_engine::derived::Quantity => as_f64 }
 fields! { squall_engine::digest::Digest => (_) }
 methods! { impl for squall_engine::digest::FixedHasher => new }
 methods! {
-    impl for squall_engine::disk::Disk => durable durable_files durable_slots is_corrupt
-    is_replacement is_spoilt written
+    impl for squall_engine::disk::Disk => durable durable_files durable_slots export_changes
+    export_files is_corrupt is_replacement is_spoilt written
 }
 methods! {
     impl<'a> for squall_engine::disk::DiskAccess<'a> => append begin_sync list list_slots read
@@ -560,7 +560,8 @@ variants! {
     UncheckedViolation, RetriedOperations, RefusedSyscall, NotRepeatable, SampledStores,
     SyncOutsideVolume, LongLoop, UnmatchedPoint, UnreachedPoint, AmbiguousRequest, EndedProcesses,
     FailedRequests, OpenRequests, PeriodicLines, StoppedClients, StoppedLoop, UnmatchedRequests,
-    FutureCertificate, DiscardedRuns; _
+    FutureCertificate, DiscardedRuns, StopsSucceeding, StuckLinks, UnreachedServices,
+    VolatileWrites, PartialEffect, RejectedEffect, StopTimeout; _
 }
 methods! { impl for squall_engine::scenario::Waiver => ALL from_name name }
 variants! { squall_engine::scenario::bound::Bound => Span(_), Ratio(_), Rate(_), Number(_) }
@@ -646,6 +647,7 @@ fields! { squall_engine::scenario::fault::Pause => {} }
 variants! { squall_engine::scenario::fault::Point => BeforeSync, AfterSync, BeforeSend, AfterSend }
 methods! { impl for squall_engine::scenario::fault::Point => is_after is_send }
 fields! { squall_engine::scenario::fault::Restart => { down, gap, config } }
+fields! { squall_engine::scenario::fault::Rollout => { back, .. } }
 variants! {
     squall_engine::scenario::fault::Shape => Halves, IsolateOne, OneWay, RandomSplit, Minority,
     Bridge, MajoritiesRing, OneWaySend, OneWayReceive, RandomGraph, Zone, Flapping, Rolling, Swizzle
@@ -796,8 +798,8 @@ methods! {
     is_out_of_bounds scaled scope title
 }
 variants! {
-    squall_engine::sim::ChoicePoint => Step { node, number, at }, Datagram(_), Segment(_), Crash(_);
-    _
+    squall_engine::sim::ChoicePoint => Step { node, number, at }, Datagram(_), Segment(_), Crash(_),
+    Draw { node, at, point }; _
 }
 fields! { squall_engine::sim::CrashLosses => { total, lossy, torn, .. } }
 methods! { impl for squall_engine::sim::CrashLosses => merge }
@@ -1068,7 +1070,7 @@ methods! {
 fields! { squall_engine::subject::Report => { outcome, history, faults, unapplied } }
 fields! {
     squall_engine::subject::RunOptions<'a> => { reader, tracker, history, decisions, choice_points,
-    crash_survey, log_filter, output_paths, .. }
+    crash_survey, log_filter, output_paths, handles, .. }
 }
 methods! {
     impl for squall_engine::subject::RunOptions<'_> => with_decisions with_log_filter with_reader
@@ -1139,7 +1141,7 @@ where
 }
 fields! {
     squall_engine::subject::ThreadDelay => { node, boot, thread, thread_name, place, nth_in_node,
-    nth_in_thread, at, event, stall_ns, fault, stack, .. }
+    nth_in_thread, at, event, stall_ns, fault, stack, own_frame, meanwhile, .. }
 }
 fields! { squall_engine::trace::Header => { version, squall, plan, nodes, clients } }
 methods! { impl for squall_engine::trace::Header => new }

@@ -100,7 +100,7 @@ paths! {
 }
 fields! {
     squall_explore::BoundedCoverage => { bound, runs, failed, undecided, complete_below,
-    found_violation, operations_in_calm, excluded, crashes, .. }
+    found_violation, operations_in_calm, excluded, crashes, node_deviations, .. }
 }
 methods! { impl for squall_explore::BoundedCoverage => describe is_cut_short }
 fields! {
@@ -216,7 +216,7 @@ fields! {
     squall_explore::explain::NeededDelays => { injected, remaining, delays, is_minimal,
     shortest_stall_ns, .. }
 }
-fields! { squall_explore::explain::Options<'a> => { scope, stop, many, .. } }
+fields! { squall_explore::explain::Options<'a> => { scope, stop, many, handles, .. } }
 variants! {
     squall_explore::explain::RemovalResult => Same, SameAtOtherTimes, Other(_), Passes, Undecided,
     Untried
@@ -245,16 +245,18 @@ methods! {
 }
 fields! { squall_explore::repro::ReproError => { place, message } }
 methods! { impl for squall_explore::repro::ReproError => at_key format_with_file in_file }
-fields! { squall_explore::repro::StoredRepro => { repro, shrunk, notes, cause, variants, .. } }
+fields! {
+    squall_explore::repro::StoredRepro => { repro, shrunk, notes, cause, variants, exercised, .. }
+}
 methods! { impl for squall_explore::repro::StoredRepro => is_shrunk new parse to_json }
 fields! {
     squall_explore::repro_test::ReproReruns => { delayed_failure, original, unexercised, variants,
-    .. }
+    reasons, .. }
 }
 methods! { impl for squall_explore::repro_test::ReproReruns => deciding_run }
 fields! {
     squall_explore::repro_test::ReproTest => { run, delayed_failure, original, unexercised,
-    variants, .. }
+    variants, reasons, .. }
 }
 variants! {
     squall_explore::shrink::Obstacle => NotRepeatable, Stopped, SearchLimit, WorkloadKept { property
@@ -294,7 +296,7 @@ fields! {
 methods! { impl for squall_explore::sweep::CrashPoints => new points }
 fields! {
     squall_explore::sweep::ExhaustiveOptions => { bound, crash_nodes, crash_states,
-    keeps_duplicates, .. }
+    keeps_duplicates, node_deviations, .. }
 }
 methods! { impl for squall_explore::sweep::ExhaustiveOptions => new }
 fields! { squall_explore::sweep::FailureGroup => { finding, repro, smaller } }

@@ -58,6 +58,8 @@ struct Implementor<Inner>(Inner);
 
 #[cfg(feature = "cli")]
 paths! { squall => Catalogue Console Exit main run_command }
+#[cfg(feature = "cli")]
+paths! { squall::deploy => Client Deployable Error main }
 
 mod check;
 mod engine;

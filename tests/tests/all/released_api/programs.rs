@@ -29,12 +29,13 @@ fields! {
     squall_programs::Config => { client, asks, port, workload, start, threads, filesystem,
     writeback, tcp_timeout, keep, needs, slow, programs, setup, drivers, final_checks }
 }
-fields! { squall_programs::Driver => { name, on, command, every, within, .. } }
+fields! { squall_programs::Driver => { name, on, command, every, test, exec, within, .. } }
 variants! { squall_programs::Filesystem => Ext4, Posix; _ }
 fields! { squall_programs::FinalCheck => { name, on, command, within, history, .. } }
 fields! {
     squall_programs::Limits => { memory, disk, processes, open_files, file_size, stack, cpus,
-    preempt, stall, stall_rare, stall_even, max_stall, preempt_at, yield_at, .. }
+    preempt, stall, stall_rare, stall_even, stall_sync, step_time, max_stall, preempt_at, yield_at,
+    .. }
 }
 variants! { squall_programs::Message => Said(_), Packet(_), Ask(_), Answer(_) }
 fields! { squall_programs::Need => { has, debian, dir, conda, maven, bom, .. } }
@@ -84,7 +85,7 @@ variants! {
 }
 methods! {
     impl for squall_tracer::Tracer => begin_run default_memory end_run expect_branches handle
-    has_used_cache request request_with start start_with_cache
+    has_used_cache request request_with start start_with_cache visit_repeated_boots
 }
 methods! { impl for squall_tracer::TracerHandle => diagnose terminate }
 fields! { squall_tracer::image::HealthCheck => { command, unhealthy_after, .. } }
@@ -109,7 +110,7 @@ fields! { squall_tracer::ipc::Clock => { monotonic, wall } }
 variants! { squall_tracer::ipc::CodePoint => Function(_), Offset { file, offset, checksum }; _ }
 fields! {
     squall_tracer::ipc::Command => { words, environment, has_stdin, is_program, stop_signal,
-    ends_with_first_process, .. }
+    ends_with_first_process, stops_as_container, is_init, .. }
 }
 fields! { squall_tracer::ipc::Connection => { peer, outgoing, is_unread, .. } }
 variants! {
@@ -164,8 +165,8 @@ variants! {
     name, fails, delay }, UnknownName(_), Discarded; _
 }
 fields! {
-    squall_tracer::ipc::NetworkRules => { hosts, dns, cuts, groups, fixed_addresses, unreachable, ..
-    }
+    squall_tracer::ipc::NetworkRules => { hosts, dns, cuts, groups, published, fixed_addresses,
+    unreachable, .. }
 }
 fields! { squall_tracer::ipc::NodeDump => { processes, files, durable_files, omissions, .. } }
 fields! { squall_tracer::ipc::Output => { job, stream, bytes, .. } }
@@ -195,17 +196,17 @@ fields! {
 fields! {
     squall_tracer::ipc::Response => { packets, clients, accepted, taps, has_sockets, wake, output,
     syncs, syncs_across_blocks, network, listening, connections, exits, processes, lost,
-    fault_notes, has_fault_had_effect, effective_faults, losses, has_written, next_change,
-    rare_site, crash_states, found_points, reached_points, delays, dumps, stacks, coverage,
-    used_files, exit_delay, crash, warnings, has_unread_sdk, .. }
+    fault_notes, has_fault_had_effect, effective_faults, listed_syscalls, losses, has_written,
+    next_change, rare_site, crash_states, found_points, reached_points, delays, overtakers, dumps,
+    stacks, coverage, used_files, exit_delay, crash, warnings, has_unread_sdk, .. }
 }
 variants! { squall_tracer::ipc::Runtime => Native, Go, Jvm, Python; _ }
 methods! { impl for squall_tracer::ipc::Segment => kind sequence }
 variants! { squall_tracer::ipc::SegmentKind => Syn, SynAck, Data, Fin, Reset, Ack; _ }
 fields! {
-    squall_tracer::ipc::Settings => { hosts, has_name_faults, shuffles_addresses, keep, syscall_log,
-    cores, tcp, disk, shuffle_threads, can_exhaust, measures_coverage, has_images,
-    has_shared_mounts, host_files, .. }
+    squall_tracer::ipc::Settings => { hosts, has_name_faults, shuffles_addresses, releases_stalls,
+    keep, syscall_log, cores, tcp, disk, shuffle_threads, can_exhaust, measures_coverage,
+    has_images, has_shared_mounts, host_files, .. }
 }
 fields! { squall_tracer::ipc::SourceLine => { path, line, .. } }
 fields! { squall_tracer::ipc::Stack => { owner, frames, .. } }
@@ -231,5 +232,6 @@ fields! { squall_tracer::ipc::UnsyncedWrite => { path, bytes, survived, leaves_z
 methods! { impl for squall_tracer::ipc::UnsyncedWrite => is_intact is_torn }
 variants! {
     squall_tracer::ipc::Warning => Refused(_), NotRepeatable(_), SampledStores,
-    SyncOutsideVolume(_), LongLoop, SyncOutsideDisk(_), Certificate { path, not_before }; _
+    SyncOutsideVolume(_), LongLoop, SyncOutsideDisk(_), Certificate { path, not_before },
+    ClosedPort(_), DockerSocket; _
 }
