@@ -45,7 +45,7 @@ pub(crate) enum Detail {
 /// responses arrive in order.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// A call begins, and its body may follow. For an HTTP/1 `GET`, `get` holds the request's bytes.
+    /// A call begins, and its body may follow. For an HTTP/1 `GET`, `get` holds its bytes.
     Call { stream: u32, call: Box<Call>, get: Option<Vec<u8>> },
     /// The client has sent a part of the call's body.
     Upload(u32),

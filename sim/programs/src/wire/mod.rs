@@ -22,7 +22,7 @@ const PROTOCOLS: &[Protocol] =
     &[http2::PROTOCOL, postgres::PROTOCOL, resp::PROTOCOL, http1::PROTOCOL];
 
 struct Protocol {
-    /// Returns a decoder if the first bytes of a connection, sent by this side, are in the protocol.
+    /// Returns a decoder if a connection's first bytes, from this side, are in the protocol.
     detect: fn(Side, &[u8]) -> Option<Box<dyn Decoder>>,
     labelling: Labelling,
 }

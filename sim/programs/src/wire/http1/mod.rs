@@ -115,7 +115,8 @@ mod tests {
     #[test]
     fn request_and_chunked_response_are_decoded() {
         let request = b"PUT /a?b=1 HTTP/1.1\r\nContent-Length: 4\r\n\r\nbody";
-        let response = b"HTTP/1.1 409 No\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nta\r\n3\r\nken\r\n0\r\n\r\n";
+        let response = b"HTTP/1.1 409 No\r\nTransfer-Encoding: chunked\r\n\r\n\
+            2\r\nta\r\n3\r\nken\r\n0\r\n\r\n";
         let expected = [
             "http1 PUT /a?b=1",
             "Body body",
