@@ -72,10 +72,11 @@ class Measurement:
 def read_failure(path: Path, cpu_seconds: float) -> Failure:
     repro = json.loads(path.read_text())
     requests = repro["plan"]["config"]["experiment"]["requests"]
+    operations = "+".join(sorted(request["operation"] for request in requests))
     return Failure(
         signature=repro["signature"],
-        operations="+".join(sorted(request["operation"] for request in requests)),
-        field=repro.get("cause") or "",
+        operations=operations,
+        field=(repro.get("cause") or "").removesuffix(f", after {operations}"),
         fingerprint=path.stem,
         cpu_seconds=round(cpu_seconds, 1),
     )

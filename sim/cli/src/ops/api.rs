@@ -127,6 +127,11 @@ pub(crate) fn format_for_editing(document: &Document) -> Result<String, Scenario
     let Some(Ok(table)) = own.map(str::parse::<toml::Table>) else { return Ok(text.to_string()) };
     let (mut root, mut config) = (json!(table), document.config::<Value>()?);
     (root["config"], config["api"]) = Default::default();
+    // The scenario's own `protos` hides the derived one, which adds the files of `api`.
+    let derived = json!(derived_part(text).parse::<toml::Table>().unwrap_or_default());
+    if let Some(protos) = derived.pointer("/derived/config/protos") {
+        config["protos"] = protos.clone();
+    }
     if !document.has_key(&["cluster", "clients"]) {
         root["cluster"]["clients"].take();
     }
