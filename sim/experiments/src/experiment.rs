@@ -113,9 +113,9 @@ impl Experiment {
         }
     }
 
-    /// Returns false for a plan of release 0.1.5. Its experiment repeats no write, sends equal texts,
-    /// ignores `Retry-After`, counts distinct values only within a response, and neither checks its
-    /// setup's data nor allows a server error in a reference.
+    /// Returns false for a plan of release 0.1.5. Its experiment repeats no write, sends equal
+    /// texts, ignores `Retry-After`, counts distinct values only within a response, and neither
+    /// checks its setup's data nor allows a server error in a reference.
     pub(crate) fn is_revised(&self) -> bool {
         self.revision >= 1
     }

@@ -39,7 +39,7 @@ use squall::engine::subject::{
     RunOptions, RunOutput, Subject,
 };
 use squall::prelude::*;
-use squall_experiments::learn_replica_fields;
+use squall_experiments::{Masks, learn_replica_fields};
 use squall_tracer::ipc::CoreSettings;
 use std::path::Path;
 use std::rc::Rc;
@@ -378,6 +378,15 @@ fn run_control<P: ProgramProtocol>(
     Ok(subject.run_once(plan, inherit_options(outer), Purpose::Control(rounds))?.1)
 }
 
+fn learn_replica_masks<P: ProgramProtocol>(
+    plan: &Plan,
+    outer: &RunOptions<'_>,
+) -> Result<Option<Masks>, PlanError> {
+    let run = |plan: &Plan, rounds: &Rounds| run_control::<P>(plan, rounds, outer);
+    let controls = Controls::new(&outer.handles, &run);
+    learn_replica_fields(plan, &|plan| controls.run_reference(plan))
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose<'a> {
     Verdict,
@@ -421,11 +430,7 @@ fn start_run<P: ProgramProtocol>(
     let boot_seed = squall::engine::subject::ProgramPlan(plan).boot_seed(plan.seed);
     let replica_fields = match purpose {
         Purpose::Control(_) => None,
-        Purpose::Verdict | Purpose::Dump => {
-            let run = |plan: &Plan, rounds: &Rounds| run_control::<P>(plan, rounds, options);
-            let controls = Controls::new(&options.handles, &run);
-            learn_replica_fields(plan, &|plan| controls.run_reference(plan))?
-        }
+        Purpose::Verdict | Purpose::Dump => learn_replica_masks::<P>(plan, options)?,
     };
     let SplitPlan {
         mut plan,

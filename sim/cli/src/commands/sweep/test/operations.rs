@@ -65,7 +65,7 @@ pub(super) struct Inventory {
 }
 
 impl Inventory {
-    /// Adds the operations that no survey has tried to `covered`. `seeds` is the tally of the seeds.
+    /// Adds the operations that no survey has tried. `seeds` is the tally of the ordinary seeds.
     pub(super) fn complete(&self, covered: &mut Covered, seeds: &Tally) {
         let succeeded = seeds.observations().rows.succeeded_operations;
         let is_selected = |name: &String| self.only.is_empty() || self.only.contains(name);
