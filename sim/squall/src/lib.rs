@@ -101,6 +101,8 @@ pub use squall_explore::story::{RETRANSMITS, RequestRecord};
 pub use squall_explore::watchdog::cleanup;
 #[doc(hidden)]
 pub use squall_explore::{RunHandles, code_coverage, console_tap, job, log_line, prefix_cache};
+#[doc(hidden)]
+pub use squall_explore::{annex, captured_values};
 pub use tasks::{Alarm, Either, Elapsed, Handle, Message, TaskNode, channel, runtime, task_node};
 #[cfg(feature = "proptest")]
 pub use {check::strategies, proptest};

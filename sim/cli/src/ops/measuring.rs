@@ -71,6 +71,7 @@ pub(crate) fn store_measurement(path: &str, measured: &StoredRepro) -> Result<()
         .map_err(|error| CliError::Usage(error.format_with_file(path)))?;
     (stored.cause, stored.variants) = (measured.cause.clone(), measured.variants.clone());
     stored.exercised.clone_from(&measured.exercised);
+    stored.excuses.clone_from(&measured.excuses);
     if let Some(record) = RecordedHost::of(&measured.plan.config).exec {
         RecordedHost::edit(&mut stored.repro.plan.config, |host| {
             host.exec.get_or_insert_default().variables = record.variables;

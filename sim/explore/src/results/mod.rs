@@ -1,8 +1,12 @@
 //! Interprets finished runs: verdicts, failure grouping, coverage and the events behind a
 //! violation.
 
+#[doc(hidden)]
+pub mod annex;
 pub mod bound_chart;
 pub(crate) mod bounded;
+#[doc(hidden)]
+pub mod captured_values;
 pub mod causal_history;
 #[doc(hidden)]
 pub mod comparison;

@@ -1,6 +1,7 @@
 //! Names the parts of a test that a run exercised, so that losing one is not taken for a fix.
 
 use crate::FinishedRun;
+use crate::annex::Annex;
 use crate::repro::Repro;
 use squall_engine::scenario::protocol_info::PANIC;
 use squall_engine::subject::Subject;
@@ -28,4 +29,11 @@ pub(super) fn list_exercised(
         observations.requests.iter().filter(|it| it.succeeded > 0 && it.availability.is_some());
     names.extend(routes.map(|it| format!("{} on port {}", it.route, it.port)));
     names.into_iter().collect()
+}
+
+/// Returns the reasons for which a run has tolerated a difference in one of `comparisons`.
+pub(super) fn list_excuses(comparisons: &[String], run: &FinishedRun) -> Vec<String> {
+    let excuses = Annex::of(&run.report.outcome.stats).comparisons.excuses.into_iter();
+    let own = excuses.filter(|(comparison, _)| comparisons.contains(comparison));
+    own.map(|(comparison, reason)| format!("`{comparison}` {reason}")).collect()
 }

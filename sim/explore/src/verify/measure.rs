@@ -2,10 +2,12 @@
 //!
 //! Budgets are in units of `Subject::cost`, so that they do not depend on the host.
 
-use super::exercised::list_exercised;
+use super::exercised::{list_excuses, list_exercised};
 use super::variants::{Evidence, Sample, Variants};
+use crate::annex::Annex;
 use crate::repro::{FailureRate, Family, MEASURED_RUNS_MAX, StoredRepro};
 use crate::{Executor, FinishedRun};
+use squall_engine::sorted::VecSet;
 
 /// The cost of setting up a run.
 const SETUP_COST: u64 = 100;
@@ -99,6 +101,8 @@ pub fn measure(
     let Some(family) = select_family(executor, &variants, budget / 2, stop) else { return };
     let mut counts = Counts::new(family);
     let mut exercised = list_exercised(executor.subject(), repro, failure);
+    let violated = Vec::from_iter(Annex::of(&failure.report.outcome.stats).comparisons.violated);
+    let mut excuses = VecSet::from_iter(list_excuses(&violated, failure));
     let extended = if has_programs { (budget / 2).saturating_mul(5) } else { budget / 2 };
     while counts.failing < ESTIMATION_FAILURES
         && counts.runs < MEASURED_RUNS_MAX
@@ -107,11 +111,13 @@ pub fn measure(
     {
         let evidence = run_next(executor, &variants, Sample::Estimation, &mut counts);
         if let Evidence::SameFailure(run) = evidence {
+            excuses.extend(list_excuses(&violated, &run));
             let parts = list_exercised(executor.subject(), repro, &run);
             exercised.retain(|part| parts.contains(part));
         }
     }
-    repro.exercised = exercised;
+    repro.exercised = [exercised, violated].concat();
+    repro.excuses = excuses.into_iter().collect();
     repro.variants = FailureRate::new(family, counts.failing, counts.runs);
 }
 

@@ -12,10 +12,11 @@ pub(crate) use experiment::is_experiment;
 pub(crate) use measure::recheck;
 pub use measure::{Recheck, measure, needs_measuring};
 
+use crate::annex::Annex;
 use crate::repro::{FailureRate, Family, StoredRepro};
 use crate::repro_test::ReproReruns;
 use crate::{Coverage, Executor, FinishedRun, WorkerPool};
-use exercised::list_exercised;
+use exercised::{list_excuses, list_exercised};
 use squall_engine::plan::Plan;
 use squall_engine::subject::PlanError;
 use variants::{Evidence, Sample, Variants};
@@ -212,6 +213,8 @@ struct Verifier<'a> {
     fresh_coverage: Coverage,
     /// The entries of `StoredRepro::exercised` that no run has had yet.
     unexercised: Vec<String>,
+    /// The first excuse for the violated comparison that is not in `StoredRepro::excuses`.
+    new_excuse: Option<String>,
 }
 
 impl<'a> Verifier<'a> {
@@ -232,6 +235,7 @@ impl<'a> Verifier<'a> {
             vacuity: String::new(),
             fresh_coverage: variants.empty_coverage(),
             unexercised: repro.exercised.clone(),
+            new_excuse: None,
         }
     }
 
@@ -259,11 +263,8 @@ impl<'a> Verifier<'a> {
         if let (Family::Fresh, Ok(run)) = (family, &run) {
             self.fresh_coverage.add_run(run);
         }
-        if let Ok(run) = &run
-            && !self.unexercised.is_empty()
-        {
-            let parts = list_exercised(self.variants.subject, self.variants.repro, run);
-            self.unexercised.retain(|part| !parts.contains(part));
+        if let Ok(run) = &run {
+            self.record_exercised(run);
         }
         let is_measured = is_variant && self.before.as_ref().is_some_and(|it| it.family == family);
         let is_shrunk = self.variants.is_shrunk(family);
@@ -277,6 +278,19 @@ impl<'a> Verifier<'a> {
             Evidence::Pass if is_measured => self.passed += 1,
             Evidence::Vacuous(reason) if is_measured => self.vacuity = reason,
             Evidence::Pass | Evidence::Vacuous(_) => {}
+        }
+    }
+
+    fn record_exercised(&mut self, run: &FinishedRun) {
+        let repro = self.variants.repro;
+        if !self.unexercised.is_empty() {
+            let mut parts = list_exercised(self.variants.subject, repro, run);
+            parts.extend(Annex::of(&run.report.outcome.stats).comparisons.held);
+            self.unexercised.retain(|part| !parts.contains(part));
+        }
+        if self.new_excuse.is_none() {
+            let mut excuses = list_excuses(&repro.exercised, run).into_iter();
+            self.new_excuse = excuses.find(|excuse| !repro.excuses.contains(excuse));
         }
     }
 
@@ -298,6 +312,8 @@ impl<'a> Verifier<'a> {
             Verdict::Vacuous(gap.message())
         } else if self.passed < self.required_passes {
             Verdict::Vacuous(self.vacuity.clone())
+        } else if let Some(excuse) = &self.new_excuse {
+            Verdict::Vacuous(format!("unlike before, {excuse}"))
         } else if let Some(part) = self.unexercised.first() {
             Verdict::Vacuous(format!("the failing runs tested `{part}`, and these do not"))
         } else {

@@ -23,6 +23,10 @@ impl IntentCoverage {
             record_skip_reason(&mut examples, code, "the nodes exchanged no packet");
             *counts.entry(code.to_string()).or_default() += self.runs_without_packets;
         }
+        // A single run can lack read-backs by chance.
+        if self.observations.rows.checked_writes > Some(0) {
+            examples.remove(Waiver::NothingReadBack.name());
+        }
         let to_gap = |(code, example): (String, String)| Gap {
             waiver: Waiver::from_name(&code),
             is_run_warning: true,

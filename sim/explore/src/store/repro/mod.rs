@@ -318,7 +318,7 @@ mod tests {
             "{\"version\": 2,\n \"squal\": 1}",
             "not a repro: unknown field `squal`, expected one of `version`, `squall`, `signature`, \
              `sentence`, `digest`, `plan`, `origin`, `shrunk`, `cause`, `variants`, `exercised`, \
-             `trail` at line 2 column 8",
+             `excuses`, `trail` at line 2 column 8",
         );
     }
 }

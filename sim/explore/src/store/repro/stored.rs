@@ -34,6 +34,9 @@ pub struct StoredRepro {
     /// What all failing variants tested, and passing ones must test too.
     #[doc(hidden)]
     pub exercised: Vec<String>,
+    /// The differences that the violated comparison tolerated when the variants were measured.
+    #[doc(hidden)]
+    pub excuses: Vec<String>,
 }
 
 impl StoredRepro {
@@ -75,6 +78,7 @@ impl StoredRepro {
             cause,
             variants,
             exercised: fields.exercised.clone(),
+            excuses: fields.excuses.clone(),
             ..Repro::from(fields).into()
         };
         validate::check_fields(&stored.repro).map_err(|invalid| ReproError {
@@ -92,6 +96,7 @@ impl StoredRepro {
             cause: self.cause.clone(),
             variants: self.variants.clone(),
             exercised: self.exercised.clone(),
+            excuses: self.excuses.clone(),
             ..self.repro.clone().into()
         };
         crate::pretty(&fields) + "\n"
@@ -125,6 +130,7 @@ impl From<Repro> for StoredRepro {
             cause: None,
             variants: None,
             exercised: Vec::new(),
+            excuses: Vec::new(),
             notes: Vec::new(),
         }
     }
@@ -168,9 +174,13 @@ pub(super) struct ReproFields {
     /// How often variants of the plan failed, for `squall verify`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     variants: Option<FailureRate>,
-    /// The property or the routes that all failing variants tested, for `squall verify`.
+    /// The property or the routes that all failing variants tested, and the violated comparison,
+    /// for `squall verify`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     exercised: Vec<String>,
+    /// The differences that this comparison tolerated even before a fix, for `squall verify`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    excuses: Vec<String>,
     /// Intermediate digests, used to locate the event at which a rerun diverges.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     trail: Option<DigestTrail>,
@@ -192,6 +202,7 @@ impl From<Repro> for ReproFields {
             cause: None,
             variants: None,
             exercised: Vec::new(),
+            excuses: Vec::new(),
         }
     }
 }
