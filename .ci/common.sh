@@ -2,6 +2,8 @@
 # Helpers of .ci/run and .ci/long, which source this file in the workspace root.
 
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
+# The directory of the squall binary that `go_tests` and `grpc_cargo` use.
+binaries=$target/release
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/squall-ci
 PATH=$tools/rust/bin:$PATH$(printf ':%s' "$tools"/{actionlint,cargo-deny,go,lychee,mdbook,shellcheck}/bin)
 # A step may install a tool that hides another, so the shell must not cache the paths of commands.
@@ -29,17 +31,48 @@ step() (
   # `set -e` must stop the command at its first error, but not this shell before `time` reports.
   set +e
   { time { (set -e && "$@") 2>&3 3>&-; }; } 3>&2 2>>"$times"
+  status=$?
+  ((status == 0)) || printf '\n=== FAILED: %s\n' "$*"
+  exit "$status"
+)
+
+# Usage: in_two_lanes FIRST SECOND; runs two functions at once, each until its first error, and
+# fails if either does. The output of SECOND goes to a log, which is printed when both have ended.
+in_two_lanes() (
+  log=$target/ci-$2.log
+  printf '\n=== %s runs in the background, and writes %s\n' "$2" "$log"
+  # Job control gives the lane a process group, and keeps its tests from ignoring SIGINT.
+  set -m
+  (set -e && "$2") >"$log" 2>&1 </dev/null &
+  lane=$!
+  set +m +e
+  trap 'kill -- "-$lane"; cat "$log"' EXIT
+  (set -e && "$1")
+  first_status=$?
+  wait "$lane"
+  second_status=$?
+  trap - EXIT
+  cat "$log"
+  ((first_status == 0)) || printf '\n=== FAILED: the lane %s\n' "$1"
+  ((second_status == 0)) || printf '\n=== FAILED: the lane %s\n' "$2"
+  ((first_status == 0 && second_status == 0))
 )
 
 # Usage: need_packages FILE PACKAGE...; installs Debian packages unless the file exists.
 need_packages() {
   compgen -G "$1" >/dev/null ||
-    { apt-get update && apt-get install --yes --no-install-recommends "${@:2}"; }
+    { exclusively apt-get update && exclusively apt-get install --yes --no-install-recommends "${@:2}"; }
+}
+
+# Runs an installer while no other lane does, because package managers lock their caches.
+exclusively() {
+  mkdir -p "$tools"
+  flock --close "$tools/install.lock" "$@"
 }
 
 # Usage: from_conda_forge NAME [SPEC]; installs a package into $tools/NAME.
 from_conda_forge() {
-  micromamba create --yes --quiet --prefix "$tools/$1" --channel conda-forge "${2:-$1}"
+  exclusively micromamba create --yes --quiet --prefix "$tools/$1" --channel conda-forge "${2:-$1}"
 }
 
 # Usage: need_tool COMMAND [SPEC]
@@ -47,14 +80,19 @@ need_tool() {
   command -v "$1" >/dev/null || from_conda_forge "$@"
 }
 
-# Tests a Go module with the release build on the PATH, as a user's project would find squall.
+need_book_tools() {
+  need_tool mdbook mdbook=0.5
+  need_tool lychee lychee=0.23
+}
+
+# Tests a Go module with squall on the PATH, where a user's project would find it.
 # `go test` cannot see that squall changed, so its cache is off.
 go_tests() {
-  PATH=$target/release:$PATH go -C "$1" test -count=1 ./...
+  PATH=$binaries:$PATH go -C "$1" test -count=1 ./...
 }
 
 # Runs a cargo subcommand for the gRPC service, which is outside the workspace.
 grpc_cargo() {
-  PATH=$target/release:$PATH CARGO_TARGET_DIR=$target \
+  PATH=$binaries:$PATH CARGO_TARGET_DIR=$target \
     cargo "$1" --locked --manifest-path tests/grpc/Cargo.toml "${@:2}"
 }
