@@ -49,6 +49,17 @@ fn repro_paths(release: &str) -> Vec<String> {
     repros
 }
 
+/// Returns the releases whose `file` differs from that of every earlier one. A test that reads only
+/// this file would repeat itself for the others.
+fn releases_with_distinct(file: &str, releases: &[&'static str]) -> Vec<&'static str> {
+    let mut contents = BTreeSet::new();
+    let mut distinct = releases.to_vec();
+    distinct.retain(|release| {
+        contents.insert(fs::read(format!("released/{release}/{file}")).expect("file exists"))
+    });
+    distinct
+}
+
 /// Runs `replay`, `export` and `report` on a stored run. Returns the HTML report.
 fn run_all_viewers(path: &str, scratch: &TempDir) -> String {
     run_expecting_exit(&format!("replay {path} --headless"), 0);
@@ -75,7 +86,7 @@ fn read_groups(directory: &Path) -> Vec<String> {
 
 #[test]
 fn released_scenarios_still_run() {
-    for release in RELEASES {
+    for release in releases_with_distinct("scenario.toml", &RELEASES) {
         run_expecting_exit(&format!("run released/{release}/scenario.toml --seed 1"), 0);
     }
 }
@@ -179,7 +190,7 @@ fn released_baselines_still_match_known_failures() {
         let groups = groups.as_array().expect("a list").iter();
         groups.map(|group| format!("{} {}", group["scenario"], group["signature"])).collect()
     };
-    for release in RELEASES {
+    for release in releases_with_distinct("baseline.json", &RELEASES) {
         let scenarios = files_with_suffix("released/scenarios", ".toml").join(" ");
         let summary = sweep_with_baseline(&TempDir::new("released-known"), release, &scenarios);
         for group in summary["groups"].as_array().expect("a list") {
@@ -200,7 +211,7 @@ fn baseline_does_not_hide_new_bug_with_same_signature() {
         "--set config.bug=unilateral_abort_after_yes",
         "--set faults=[{at=\"20ms..40ms\",partition={isolate=\"manager2\"}}]",
     ];
-    for release in RELEASES {
+    for release in releases_with_distinct("baseline.json", &RELEASES) {
         let summary =
             sweep_with_baseline(&TempDir::new("released-new"), release, &other_bug.join(" "));
         assert_eq!(summary["exit"], 1);
@@ -214,7 +225,7 @@ fn baseline_does_not_hide_new_bug_with_same_signature() {
 #[test]
 fn missed_deadline_still_matches_released_baseline() {
     // The first release has no such baseline.
-    for release in &RELEASES[1..] {
+    for release in releases_with_distinct("deadline.json", &RELEASES[1..]) {
         let dir = TempDir::new("released-deadline");
         let sweep = format!(
             "sweep released/scenarios/deadline/stalled-disk.toml --seeds 2 --jobs 1 --out {} \
