@@ -4,7 +4,7 @@ use super::{Answer, BuiltInClient, Operation, Outcome};
 use crate::wire::ParseError;
 use crate::wire::http1::{Parser, Part, encode_request};
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
-use squall::prelude::{KvAnswer, KvOp};
+use squall::prelude::{KvAnswer, KvOp, Span};
 use std::io::Read;
 
 pub(super) struct Http;
@@ -72,6 +72,17 @@ impl Response {
     pub(crate) fn location_id(&self) -> Option<String> {
         let path = self.headers("location").next()?.split(['?', '#']).next()?;
         path.rsplit('/').find(|it| !it.is_empty()).map(String::from)
+    }
+
+    /// Returns how long `Retry-After` asks the client to wait. A date counts from the header `Date`,
+    /// because the client does not have the server's clock.
+    pub(crate) fn retry_after(&self) -> Option<Span> {
+        let date = |name| httpdate::parse_http_date(self.headers(name).next()?).ok();
+        if let Ok(seconds) = self.headers("retry-after").next()?.parse::<u32>() {
+            return Some(Span::secs(seconds.into()));
+        }
+        let wait = date("retry-after")?.duration_since(date("date")?).unwrap_or_default();
+        Some(Span::secs(wait.as_secs().min(u32::MAX.into())))
     }
 
     /// Decodes a body in gzip or deflate, which a server may choose unless the request forbids it
@@ -200,6 +211,23 @@ mod tests {
             ("HTTP/1.0 200 OK\r\nConnection: Keep-Alive", true),
         ] {
             assert_eq!(is_persistent(format!("{head}\r\n\r\n").as_bytes()), expected, "{head}");
+        }
+    }
+
+    #[test]
+    fn retry_after_is_seconds_or_a_date() {
+        let date = "Date: Wed, 01 Jan 2025 00:00:50 GMT";
+        for (headers, seconds) in [
+            ("retry-after: 7".to_string(), Some(7)),
+            (format!("{date}\r\nRetry-After: Wed, 01 Jan 2025 00:01:10 GMT"), Some(20)),
+            (format!("{date}\r\nRetry-After: Wed, 01 Jan 2025 00:00:10 GMT"), Some(0)),
+            ("Retry-After: Wed, 01 Jan 2025 00:01:10 GMT".to_string(), None),
+            ("Retry-After: -1".to_string(), None),
+            (date.to_string(), None),
+        ] {
+            let text = format!("HTTP/1.1 429 Wait\r\n{headers}\r\n\r\n");
+            let response = parse(text.as_bytes(), true).expect("the response is complete");
+            assert_eq!(response.retry_after(), seconds.map(Span::secs), "{headers}");
         }
     }
 

@@ -72,6 +72,8 @@ pub(crate) struct Record {
     pub(super) error: Option<String>,
     /// The status of the latest response, or 0.
     pub(crate) status: u16,
+    /// How long the latest response has asked the client to wait.
+    pub(crate) retry_after: Option<Span>,
 }
 
 fn now() -> Time {
@@ -186,6 +188,7 @@ impl DeclaredWorkload {
             event: EventId::BEGINNING,
             error: None,
             status: 0,
+            retry_after: None,
         };
         record.error =
             self.begin_in_session(record.session, &record.call.name, record.call.id).err();

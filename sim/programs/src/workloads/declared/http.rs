@@ -17,6 +17,7 @@ impl DeclaredWorkload {
         let (declaration, session) = (&self.declarations[name], record.session);
         (record.status, record.location) =
             (status, response.location_id().or(record.location.take()));
+        record.retry_after = response.retry_after();
         if (matches!(status, 404 | 410)
             || declaration.line().starts_with("DELETE ") && declaration.accepts(status))
             && let Some(&target) = record.targets.first()
