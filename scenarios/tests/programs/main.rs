@@ -18,7 +18,7 @@ mod snapshots;
 mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
-use operations::{api, comparisons, released, test_command};
+use operations::{api, comparisons, released, test_command, verdicts};
 use std::process::{Command, ExitCode};
 
 macro_rules! trials {
@@ -52,6 +52,8 @@ fn slow_trials() -> impl IntoIterator<Item = Trial> {
     let trials = trials![
         operations::verify_counts_operations_that_succeed_late,
         comparisons::rollout_bugs_are_found_and_the_fix_passes,
+        verdicts::rare_error_is_excused_but_hides_no_rollout_bug,
+        verdicts::fix_needs_the_violated_comparison,
     ];
     trials.map(|trial| trial.with_ignored_flag(true))
 }
@@ -90,6 +92,10 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         comparisons::pairs_of_rejected_requests_are_vacuous,
         comparisons::state_in_memory_is_lost_and_differs_between_replicas,
         comparisons::rollout_counts_what_clients_see,
+        verdicts::read_backs_tell_fields_apart_and_compare_the_items_of_lists,
+        verdicts::read_backs_wait_for_late_resources_and_rate_limits,
+        verdicts::rollout_is_blamed_only_for_what_its_controls_do_not_show,
+        verdicts::captured_values_stay_out_of_reports_and_exports,
         test_command::test_repeats_its_findings_and_has_a_baseline,
         test_command::warning_of_a_shard_has_a_repro_after_the_merge,
         test_command::test_without_a_successful_write_is_vacuous,

@@ -4,6 +4,7 @@ pub(crate) mod api;
 pub(crate) mod comparisons;
 pub(crate) mod released;
 pub(crate) mod test_command;
+pub(crate) mod verdicts;
 
 use serde_json::{Value, json};
 use std::fs;

@@ -55,6 +55,7 @@ pub(crate) fn export(
     if options.unchecked && options.format != ExportFormat::JepsenEdn {
         return Err(CliError::Usage("--unchecked applies only to --format jepsen-edn".to_string()));
     }
+    recording.hide_captured_values();
     // For real programs, default to the story's focus event instead of the violation. An outage
     // becomes a violation only when its time limit expires, long after its cause.
     let subject = catalogue.subject(&recording.header.plan.scenario.protocol);

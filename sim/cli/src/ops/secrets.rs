@@ -9,6 +9,7 @@ use squall_config::programs::Config;
 use squall_engine::plan::Plan;
 use squall_engine::subject::{PlanKey, ProgramPlan};
 use squall_explore::sweep::Summary;
+use squall_replay::{Findings, Recording};
 use std::sync::Once;
 
 const HIDDEN: &str = "(hidden)";
@@ -60,6 +61,17 @@ pub(crate) fn hide_in_summary(summary: &Summary) -> Summary {
     summary.swept.sets.iter_mut().for_each(|set| *set = hide_in_override(set));
     summary.groups.iter_mut().for_each(|group| hide_in_varied(&mut group.varied));
     summary
+}
+
+/// Hides what the logins of a run have captured, in its recording and its explanation.
+pub(crate) fn hide_captured_values(recording: &mut Recording, findings: Option<&mut Findings>) {
+    let captured = recording.hide_captured_values();
+    let Some(findings) = findings else { return };
+    let sentences = findings.steps.iter_mut().map(|step| &mut step.sentence);
+    let parts = findings.parts.iter_mut().flat_map(|part| [&mut part.what, &mut part.without]);
+    for text in sentences.chain(parts) {
+        *text = captured.hide(text);
+    }
 }
 
 /// Removes the settings of real programs from a plan, which then cannot be run.

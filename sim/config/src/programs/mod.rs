@@ -35,7 +35,9 @@ pub use recorded_host::{ExecRecord, RecordedHost};
 pub use request::{LOCAL_HOSTS, TypedRequest, split_url};
 pub use session::{ACCOUNT, Capture, Session};
 pub use setup_calls::SetupRules;
-pub use template::{expand, is_name, is_same_value, percent_encode, plain_text};
+pub use template::{
+    expand, is_name, is_same_value, percent_encode, plain_text, select_in_any_item,
+};
 pub use workload::Workload;
 
 use schemars::JsonSchema;

@@ -33,6 +33,21 @@ pub fn is_same_value(value: &Value, text: &str) -> bool {
     plain_text(value) == text || is_float && value.as_f64().is_some_and(|it| text.parse() == Ok(it))
 }
 
+/// Follows a JSON pointer in which the index of a list stands for each of its items.
+pub fn select_in_any_item<'v>(value: &'v Value, pointer: &str) -> Vec<&'v Value> {
+    let mut found = vec![value];
+    for key in pointer.split('/').skip(1) {
+        let step = format!("/{key}");
+        for parent in std::mem::take(&mut found) {
+            match parent {
+                Value::Array(items) if key.parse::<usize>().is_ok() => found.extend(items),
+                _ => found.extend(parent.pointer(&step)),
+            }
+        }
+    }
+    found
+}
+
 pub fn percent_encode(text: &str) -> String {
     let encode = |byte: u8| {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {

@@ -3,10 +3,15 @@
 use super::trial::ApiTrial;
 use super::{Args, Services};
 use crate::caller::{Caller, SESSION};
+use crate::trial::ACCEPTED;
 use crate::{Call, Class, NO_SESSION, Reply};
 use squall_config::programs::Declaration;
+use squall_engine::units::Span;
 
 const SOURCES_DEPTH_MAX: usize = 16;
+/// The pauses, in seconds, before a request is repeated because its resource has not appeared.
+const LATE_PAUSES: [u64; 4] = [1, 2, 4, 8];
+const NOT_FOUND: u16 = 404;
 
 pub(super) type TrialCaller<'a> = Caller<'a, dyn Services + 'a>;
 
@@ -57,7 +62,41 @@ impl ApiTrial<'_> {
         data @ DataSet(key): DataSet,
     ) -> Reply {
         self.create_sources(caller, request, data, 0);
-        caller.fill_and_send(Call { key, ..to_call("", request, SESSION) })
+        self.send_when_ready(caller, request, &Call { key, ..to_call("", request, SESSION) })
+    }
+
+    /// Sends a call, and repeats it while a resource that was written for it has not appeared.
+    fn send_when_ready(
+        &self,
+        caller: &mut TrialCaller<'_>,
+        request: &Declaration,
+        call: &Call,
+    ) -> Reply {
+        let is_write = |name: &str| {
+            !self.config.is_session_step(name)
+                && self.working.get(name).is_some_and(|source| !source.is_get())
+        };
+        let is_missing = |reply: &Reply| {
+            let is_pending = reply.status == ACCEPTED || reply.is_success() && reply.body.is_null();
+            reply.status == NOT_FOUND || request.is_get() && is_pending
+        };
+        let route = request.line().split('?').next().unwrap_or_default();
+        let mut reply = caller.fill_and_send(call.clone());
+        if request.sources().any(is_write) && !self.awaited_in_vain.borrow().contains(route) {
+            for seconds in LATE_PAUSES {
+                if is_missing(&reply) {
+                    caller.wait(Span::secs(seconds));
+                    reply = caller.fill_and_send(call.clone());
+                }
+            }
+            if is_missing(&reply) {
+                self.awaited_in_vain.borrow_mut().insert(route.to_string());
+            }
+        }
+        if reply.is_success() && !is_missing(&reply) {
+            self.awaited_in_vain.borrow_mut().remove(route);
+        }
+        reply
     }
 
     /// Stops at the first source that fails, since the request cannot be sent then.
@@ -75,7 +114,7 @@ impl ApiTrial<'_> {
             {
                 self.create_sources(caller, source, data, depth + 1);
                 let call = Call { key, ..to_call(name, source, SESSION) };
-                let reply = caller.fill_and_send(call.clone());
+                let reply = self.send_when_ready(caller, source, &call);
                 caller.record(call, &reply, String::new());
             }
             if !caller.find_creation(name, data).is_some_and(Reply::is_success) {

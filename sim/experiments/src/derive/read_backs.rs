@@ -1,7 +1,7 @@
 //! Finds the operation that reads each created resource, and those that destroy other resources.
 
 use super::calls::TrialCaller;
-use super::links::{last_key, scalars};
+use super::links::scalars;
 use super::requests::split_path;
 use super::trial::{ApiTrial, OnProgress, Stop};
 use crate::Reply;
@@ -9,8 +9,8 @@ use crate::caller::SESSION;
 use crate::trial::ACCEPTED;
 use serde_json::Value;
 use squall_config::api::{Endpoint, to_name};
-use squall_config::programs::{Declaration, is_same_value, plain_text};
-use std::collections::BTreeMap;
+use squall_config::programs::{Declaration, is_same_value, plain_text, select_in_any_item};
+use std::collections::{BTreeMap, VecDeque};
 
 /// How many resources are read again after each operation.
 const WATCHED_MAX: usize = 12;
@@ -41,17 +41,53 @@ fn unknown_id(id: &Value) -> Value {
     }
 }
 
+/// A scalar of a response.
+struct Leaf<'a> {
+    pointer: String,
+    /// The last key of `pointer` that is not the index of a list.
+    key: &'a str,
+    value: &'a Value,
+}
+
+/// Returns all scalars of a body, shallow ones first.
+fn list_leaves(body: &Value) -> Vec<Leaf<'_>> {
+    let mut leaves = Vec::new();
+    let mut pending = VecDeque::from([Leaf { pointer: String::new(), key: "", value: body }]);
+    while let Some(Leaf { pointer, key, value }) = pending.pop_front() {
+        match value {
+            Value::Object(members) => pending.extend(members.iter().map(|(key, value)| {
+                let step = key.replace('~', "~0").replace('/', "~1");
+                Leaf { pointer: format!("{pointer}/{step}"), key, value }
+            })),
+            Value::Array(items) => {
+                for (index, value) in items.iter().enumerate() {
+                    pending.push_back(Leaf { pointer: format!("{pointer}/{index}"), key, value });
+                }
+            }
+            Value::Null => {}
+            _ => leaves.push(Leaf { pointer, key, value }),
+        }
+    }
+    leaves
+}
+
 /// Returns the value of `expect` for the fields of a read that have the write's arguments.
 fn match_fields(write: &Reply, read: &Reply) -> BTreeMap<String, String> {
     let mut expect = BTreeMap::new();
-    for (pointer, value) in scalars(&read.body) {
-        let argument = to_name(last_key(&pointer));
-        let template = format!("{{{argument}}}");
-        if !pointer.contains("/0")
-            && write.args.get(&argument).is_some_and(|sent| is_same_value(value, &plain_text(sent)))
-            && !expect.values().any(|earlier| *earlier == template)
-        {
-            expect.insert(pointer, template);
+    let mut unmatched = Vec::from_iter(&write.args);
+    for Leaf { pointer, key, value } in list_leaves(&read.body) {
+        // Several fields of one name have the arguments `sku`, `sku-2` and so on.
+        let field = to_name(key);
+        let is_named = |name: &str| match name.rsplit_once('-') {
+            Some((stem, number)) if stem == field => number.parse::<u32>().is_ok(),
+            _ => name == field,
+        };
+        let found = unmatched
+            .iter()
+            .position(|(name, sent)| is_named(name) && is_same_value(value, &plain_text(sent)));
+        if let Some(index) = found {
+            let (name, _) = unmatched.remove(index);
+            expect.insert(pointer, format!("{{{name}}}"));
         }
     }
     expect
@@ -124,7 +160,11 @@ impl ApiTrial<'_> {
         let exists = read.is_success() && !read.body.is_null();
         if exists && let Some(writer) = self.working.get_mut(writer).filter(|own| own.derived) {
             writer.expect.retain(|pointer, _| {
-                read.body.pointer(pointer) == first_read.body.pointer(pointer)
+                let found = select_in_any_item(&read.body, pointer);
+                first_read
+                    .body
+                    .pointer(pointer)
+                    .map_or(found.is_empty(), |first| found.contains(&first))
             });
         }
         exists

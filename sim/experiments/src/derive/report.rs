@@ -141,6 +141,13 @@ impl ApiTrial<'_> {
         if !unchecked.is_empty() {
             lines.push(format!("  not read back: {unchecked}"));
         }
+        let edits = self.join_working(|own| {
+            let is_edit = ["PUT ", "PATCH "].iter().any(|method| own.line().starts_with(method));
+            own.derived && is_edit && own.read_back.is_none()
+        });
+        if !edits.is_empty() {
+            lines.push(format!("  edits are not read back: {edits}; only experiments check them"));
+        }
         for (label, has_succeeded) in [("left out", true), ("never succeeded", false)] {
             let omitted = self.list_omitted(has_succeeded);
             lines.extend(omitted.iter().map(|line| format!("  {label}: {line}")));

@@ -44,13 +44,23 @@ pub(super) const STYLES: [Style; 8] = [
     Style { values: Values::Generated, optional: Optional::All },
 ];
 
+/// Whether two fields of a body may have the same text. A read-back cannot tell those apart.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Texts {
+    Distinct,
+    MayRepeat,
+}
+
 pub(super) struct Writer<'a> {
-    pub(super) style: Style,
+    style: Style,
+    texts: Texts,
     /// The arguments that are linked or overridden, by name.
-    pub(super) fixed: &'a BTreeMap<String, Argument>,
+    fixed: &'a BTreeMap<String, Argument>,
     /// The names of the values that the session captures, which need no argument.
-    pub(super) captured: &'a [String],
-    pub(super) args: BTreeMap<String, Argument>,
+    captured: &'a [String],
+    args: BTreeMap<String, Argument>,
+    /// The scalars so far, either of the body or of what precedes it.
+    written: Vec<(String, Argument)>,
 }
 
 /// A parameter in a path.
@@ -82,7 +92,16 @@ pub(super) fn fields_in(endpoint: &Endpoint, place: Place) -> impl Iterator<Item
     endpoint.parameters.iter().filter_map(move |(own, field)| (*own == place).then_some(field))
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    pub(super) fn new(
+        style: Style,
+        texts: Texts,
+        fixed: &'a BTreeMap<String, Argument>,
+        captured: &'a [String],
+    ) -> Writer<'a> {
+        Writer { style, texts, fixed, captured, args: BTreeMap::new(), written: Vec::new() }
+    }
+
     pub(super) fn write(mut self, endpoint: &Endpoint) -> Declaration {
         let mut declaration = Declaration {
             derived: true,
@@ -104,6 +123,8 @@ impl Writer<'_> {
         for Field { name, shape, .. } in in_place(Place::Header) {
             declaration.headers.insert(name.clone(), self.write_plain(name, shape));
         }
+        // A field of the body shares its value with a parameter of the same name.
+        self.written.clear();
         if let Some((kind, shape)) = &endpoint.body {
             declaration.body = Some(match shape {
                 Shape::Object(fields) if kind.starts_with(FORM) => {
@@ -184,20 +205,42 @@ impl Writer<'_> {
                 Vec::from_iter(items.iter().map(|item| self.write_json(name, item))).join(", ")
             ),
             Shape::Scalar { example, generated } => {
-                self.write_scalar(&to_name(name), self.choose(example.as_ref(), generated))
+                self.write_field(to_name(name), example.as_ref(), generated)
             }
         }
     }
 
-    fn choose(&self, example: Option<&Value>, generated: &Argument) -> Argument {
-        let Some(example) = example.filter(|_| self.style.values != Values::Generated) else {
+    /// Gives a text an argument of its own, if an earlier field has the same name or example.
+    fn write_field(
+        &mut self,
+        mut name: String,
+        example: Option<&Value>,
+        generated: &Argument,
+    ) -> String {
+        let mut argument = Self::choose(self.style.values, example, generated);
+        let is_free = !self.fixed.contains_key(&name) && !self.captured.contains(&name);
+        if self.texts == Texts::Distinct && is_free {
+            let is_constant = self.style.values == Values::Examples;
+            if is_constant && self.written.iter().any(|(_, other)| *other == argument) {
+                argument = Self::choose(Values::UniqueExamples, example, generated);
+            }
+            let is_repeated = self.written.iter().any(|(other, _)| *other == name);
+            self.written.push((name.clone(), argument.clone()));
+            if is_repeated && matches!(argument, Argument::Text(_)) {
+                name = to_unused(&name, &|name| self.args.contains_key(name));
+            }
+        }
+        self.write_scalar(&name, argument)
+    }
+
+    fn choose(values: Values, example: Option<&Value>, generated: &Argument) -> Argument {
+        let Some(example) = example.filter(|_| values != Values::Generated) else {
             return generated.clone();
         };
         let text = example.as_str().unwrap_or_default();
         match generated {
             Argument::Text(pattern)
-                if self.style.values == Values::UniqueExamples
-                    && text.contains(char::is_lowercase) =>
+                if values == Values::UniqueExamples && text.contains(char::is_lowercase) =>
             {
                 let (start, end) = text.split_at(text.find('@').unwrap_or(text.len()));
                 let is_extensible = pattern != "{uuid}" && !text.contains('{');

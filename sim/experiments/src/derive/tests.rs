@@ -1,7 +1,7 @@
 //! Tests the requests that descriptions give, without a server.
 
 use super::links::{Producer, propose};
-use super::requests::{STYLES, Writer};
+use super::requests::{STYLES, Texts, Writer};
 use crate::Reply;
 use serde_json::json;
 use squall_config::api::{Description, Endpoint, Protos, openapi};
@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 
 /// Returns the first request for an endpoint, or why there is none.
 fn first_request(endpoint: &Endpoint) -> String {
-    let writer =
-        Writer { style: STYLES[0], fixed: &BTreeMap::new(), captured: &[], args: BTreeMap::new() };
+    let fixed = BTreeMap::new();
+    let writer = Writer::new(STYLES[0], Texts::Distinct, &fixed, &[]);
     let declaration = writer.write(endpoint);
     let template = format!("{} {}", declaration.line(), declaration.body.as_deref().unwrap_or("-"));
     let request = expand(&template, &mut |name| match &declaration.args[name] {

@@ -1,8 +1,8 @@
 //! Tries the requests of each endpoint, one at a time and without faults.
 
 use super::calls::TrialCaller;
-use super::links::{self, Links, Producer};
-use super::requests::{PathParameter, STYLES, Writer, path_parameters};
+use super::links::{self, Producer};
+use super::requests::{PathParameter, STYLES, Texts, Writer, path_parameters};
 use super::{Services, servers};
 use crate::Reply;
 use crate::caller::Caller;
@@ -10,7 +10,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use squall_config::api::{Endpoint, Source, to_name};
 use squall_config::programs::{Argument, Config, Declaration, Declarations};
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::path::Path;
 
@@ -54,6 +55,8 @@ pub struct ApiTrial<'a> {
     pub(super) producers: Vec<Producer>,
     /// An operation that succeeds only within a session, and so shows whether that is alive.
     pub(super) private: Option<Declaration>,
+    /// The routes whose resource has stayed missing. They get no further time until they succeed.
+    pub(super) awaited_in_vain: RefCell<BTreeSet<String>>,
 }
 
 /// Lists the 404 of an operation with a constant id, whose resource another operation may delete.
@@ -90,6 +93,7 @@ impl<'a> ApiTrial<'a> {
             harmful: BTreeMap::new(),
             producers: Vec::new(),
             private: None,
+            awaited_in_vain: RefCell::default(),
         })
     }
 
@@ -146,6 +150,7 @@ impl<'a> ApiTrial<'a> {
         self.producers.clear();
         self.omitted = self.harmful.clone();
         self.private = None;
+        self.awaited_in_vain.get_mut().clear();
         for entry in &self.config.api {
             servers::load(Source::new(entry), caller, self.directory, &mut self.endpoints)?;
         }
@@ -192,11 +197,13 @@ impl<'a> ApiTrial<'a> {
                 styles.swap(0, 1);
             }
             for style in styles {
-                let writer =
-                    Writer { style, fixed: &fixed, captured: &captured, args: Links::new() };
-                let declaration = self.apply_overrides(&endpoint.name, writer.write(endpoint));
-                if !all.contains(&declaration) {
-                    all.push(declaration);
+                // A server may need equal texts, such as a password and its confirmation.
+                for texts in [Texts::Distinct, Texts::MayRepeat] {
+                    let writer = Writer::new(style, texts, &fixed, &captured);
+                    let declaration = self.apply_overrides(&endpoint.name, writer.write(endpoint));
+                    if !all.contains(&declaration) {
+                        all.push(declaration);
+                    }
                 }
             }
         }

@@ -19,4 +19,18 @@ pub(crate) struct Rules {
     /// Only a container's first process gets the stop signal, and the name server omits the
     /// containers that are down.
     pub(crate) stops_like_docker: bool,
+    /// The value of `PlanKey::Revision`, or 0.
+    pub(crate) revision: u32,
+}
+
+impl Rules {
+    /// The revision of new plans.
+    pub(crate) const REVISION: u32 = 1;
+
+    /// Returns true for a plan of release 0.1.6 or later. Its calls have distinct texts and decode
+    /// `Location`, its read-backs and tries wait for rate limits and late resources, and its
+    /// rollouts have controls with the other faults and with more requests.
+    pub(crate) fn is_revised(self) -> bool {
+        self.revision >= 1
+    }
 }

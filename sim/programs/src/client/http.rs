@@ -3,6 +3,7 @@
 use super::{Answer, BuiltInClient, Operation, Outcome};
 use crate::wire::ParseError;
 use crate::wire::http1::{Parser, Part, encode_request};
+use crate::wire::http2::percent_decode;
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 use squall::prelude::{KvAnswer, KvOp, Span};
 use std::io::Read;
@@ -68,14 +69,18 @@ impl Response {
             .map(|it| it.1.trim())
     }
 
-    /// Returns the last path segment of `Location`.
+    /// Returns the last path segment of `Location`, without its percent-encoding.
     pub(crate) fn location_id(&self) -> Option<String> {
+        self.encoded_location_id().map(|segment| percent_decode(&segment))
+    }
+
+    pub(crate) fn encoded_location_id(&self) -> Option<String> {
         let path = self.headers("location").next()?.split(['?', '#']).next()?;
         path.rsplit('/').find(|it| !it.is_empty()).map(String::from)
     }
 
-    /// Returns how long `Retry-After` asks the client to wait. A date counts from the header `Date`,
-    /// because the client does not have the server's clock.
+    /// Returns how long `Retry-After` asks the client to wait. A date counts from the header
+    /// `Date`, because the client does not have the server's clock.
     pub(crate) fn retry_after(&self) -> Option<Span> {
         let date = |name| httpdate::parse_http_date(self.headers(name).next()?).ok();
         if let Ok(seconds) = self.headers("retry-after").next()?.parse::<u32>() {

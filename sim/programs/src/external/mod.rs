@@ -105,6 +105,13 @@ impl ExternalClient {
         self.recovery = None;
     }
 
+    /// Sets the pause between the requests of the routes with this line, such as `GET /`.
+    pub(crate) fn set_pace(&mut self, line: &str, pause: Span) {
+        for route in self.routes.iter_mut().filter(|route| route.line() == line) {
+            route.pause = Some(pause);
+        }
+    }
+
     pub(crate) fn has_routes(&self) -> bool {
         !self.routes.is_empty()
     }

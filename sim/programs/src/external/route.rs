@@ -39,6 +39,8 @@ pub(crate) struct Route {
     is_identified: bool,
     /// When the next request is due, measured from the first boot. `None` means immediately.
     pub(super) due: Option<Span>,
+    /// Replaces the usual interval between requests, if it is shorter.
+    pub(super) pause: Option<Span>,
     attempt: Option<Attempt>,
     /// Whether responses never end. This is known once a request has succeeded.
     is_stream: Option<bool>,
@@ -62,6 +64,7 @@ impl Route {
             request,
             is_identified,
             due,
+            pause: None,
             attempt,
             is_stream,
             samples,
@@ -101,7 +104,8 @@ impl Route {
     }
 
     fn interval(&self) -> Span {
-        if self.is_bare_connection() { CONNECT_INTERVAL } else { REQUEST_INTERVAL }
+        let usual = if self.is_bare_connection() { CONNECT_INTERVAL } else { REQUEST_INTERVAL };
+        self.pause.map_or(usual, |pause| pause.min(usual))
     }
 
     fn recovery_requests(&self) -> usize {

@@ -5,6 +5,7 @@
 //! 3. Everything else is data: [`crate::requests`], [`links`], [`exits`] and [`repeats`].
 //! 4. A run that tested nothing says so: [`vacuity`] and [`reach`].
 
+mod annex;
 mod availability;
 mod exits;
 mod links;
@@ -14,6 +15,7 @@ mod outages;
 mod panics;
 mod probes;
 mod reach;
+mod read_backs;
 mod recovery;
 mod redirected;
 mod repeats;
@@ -22,6 +24,7 @@ mod timeline;
 mod tracebacks;
 mod vacuity;
 
+pub(crate) use annex::PendingAnnex;
 pub(crate) use exits::UnexpectedExit;
 pub(crate) use links::Links;
 pub(crate) use panics::Origin;
@@ -158,8 +161,9 @@ pub(crate) fn update_outcome(
     let panics = run.health().panics.warnings(roster);
     if run.is_experiment() {
         outcome.oversights.extend(panics);
-        return Findings::default();
+        return Findings::without_verdict(run);
     }
+    outcome.oversights.extend(read_backs::warning(run, plan, outcome));
     let mut warnings = Vec::new();
     let (mut findings, unjudged) =
         Findings::collect(run, (plan, config), &table, &external, &timeline);
@@ -195,22 +199,34 @@ pub(crate) fn update_outcome(
             warnings.push(vacuous);
         }
     }
-    let health = run.health();
-    warnings.extend(health.warn_of_forced_stops());
-    warnings.extend(diagnose_loopback(&health, roster, outcome));
-    let violation = outcome.violation();
-    if violation.is_none_or(|it| it.property != log_patterns::PROPERTY || it.reason != "panic") {
-        warnings.extend(panics);
-    }
-    if violation.is_none_or(|it| it.property != "runs") {
-        warnings.extend(health.exits.warnings(roster, &timeline));
-    }
+    warnings.extend(warn_of_processes(run, panics, &timeline, outcome));
     outcome.oversights.extend(warnings);
     // An outage leaves many operations with unknown results, which a checker may give up on.
     if !matches!(outcome.ending, Ending::Passed | Ending::Undecided(_)) {
         (findings.suspects, findings.passed) = Default::default();
     }
+    findings.annex = PendingAnnex::collect(run, &findings, &timeline, outcome);
     findings
+}
+
+/// Returns the warnings about stops, ports, panics and exits that no violation makes redundant.
+fn warn_of_processes(
+    run: &Run,
+    panics: Vec<ProtocolWarning>,
+    timeline: &Timeline,
+    outcome: &mut Outcome,
+) -> Vec<ProtocolWarning> {
+    let health = run.health();
+    let mut warnings = Vec::from_iter(health.warn_of_forced_stops());
+    warnings.extend(diagnose_loopback(&health, &run.roster, outcome));
+    let violation = outcome.violation();
+    if violation.is_none_or(|it| it.property != log_patterns::PROPERTY || it.reason != "panic") {
+        warnings.extend(panics);
+    }
+    if violation.is_none_or(|it| it.property != "runs") {
+        warnings.extend(health.exits.warnings(&run.roster, timeline));
+    }
+    warnings
 }
 
 fn store_observations(
@@ -227,15 +243,7 @@ fn store_observations(
     outcome.stats.set_client_errors(&run.health().client_errors);
     let templates = std::mem::take(&mut run.health().templates);
     let declared = if run.is_experiment() { None } else { run.cluster().declared.clone() };
-    let read_backs = declared.and_then(|it| it.count_read_backs());
-    if let (Some((_, unread @ 1..)), Ending::Passed) = (read_backs, &outcome.ending) {
-        let sentence = format!("{unread} writes were not read back: nodes were not up at the end");
-        outcome.oversights.push(Moment::START.warning(
-            Waiver::FinalReadsUnanswered.name(),
-            sentence,
-            1,
-        ));
-    }
+    let counts = declared.and_then(|declared| declared.count_read_backs());
     outcome.stats.set_observations(&Observations {
         succeeded_operations: run
             .cluster()
@@ -243,7 +251,7 @@ fn store_observations(
             .iter()
             .flat_map(|it| it.list_succeeded())
             .collect(),
-        checked_writes: read_backs.map(|(count, _)| count),
+        checked_writes: counts.map(|counts| counts.checked),
         requests,
         reached_services: services.to_vec(),
         ended_processes,

@@ -65,6 +65,7 @@ pub(crate) struct Findings {
     pub(crate) rollout: crate::rollout::Traffic,
     pub(crate) trial: Option<squall_experiments::Trial>,
     pub(crate) read_back_end: Time,
+    pub(crate) annex: super::PendingAnnex,
     /// The JSON pointers that matched no successful response, each with its error message.
     pub(crate) unmatched_pointers: Vec<(String, String)>,
 }
@@ -131,6 +132,11 @@ impl Findings {
         (findings, unjudged)
     }
 
+    /// Returns the findings of an experiment, or of a run that has ended with an error.
+    pub(crate) fn without_verdict(run: &Run) -> Findings {
+        Findings { annex: super::PendingAnnex::new(run), ..Findings::default() }
+    }
+
     /// Returns what this control run says about a suspect of the run with faults.
     pub(crate) fn judge(&self, topic: &Topic) -> Comparison {
         let tries = |name| self.tries.get(name).map_or(&[][..], Vec::as_slice);
@@ -157,6 +163,14 @@ impl Findings {
         status.zip(self.rejections.get(name)).is_some_and(|(status, own)| own.0.contains(&status))
     }
 
+    /// Returns the routes and operations with a successful try that was sent from `start` on.
+    pub(super) fn list_recovered(&self, start: Time) -> impl Iterator<Item = &str> {
+        let has_success = move |tries: &[Try]| {
+            tries.iter().any(|attempt| start <= attempt.sent && attempt.error.is_none())
+        };
+        self.tries.iter().filter(move |(_, tries)| has_success(tries)).map(|(name, _)| &**name)
+    }
+
     /// Adds what the results of the declared operations show.
     fn add_results(&mut self, declared: &DeclaredWorkload) {
         self.unmatched_pointers = declared.unmatched_pointers();
@@ -177,7 +191,7 @@ impl Findings {
     fn add_losses(&mut self, declared: &DeclaredWorkload) {
         let state = declared.read_backs.borrow();
         self.read_back_end = state.time;
-        for (name, field) in &state.checked {
+        for (name, field) in state.checked.keys() {
             if !state
                 .losses
                 .iter()

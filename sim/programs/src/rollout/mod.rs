@@ -1,8 +1,13 @@
 //! Directs the `restart` faults that have `rollout`, and judges the requests during them.
 
+mod blame;
+mod controls;
+mod rates;
 mod steps;
 mod traffic;
+mod verdict;
 
+pub(crate) use controls::Control;
 pub(crate) use traffic::Traffic;
 
 use crate::config::{Config, initial_nodes_of, kind_of};

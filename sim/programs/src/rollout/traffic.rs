@@ -1,153 +1,214 @@
-//! Counts the requests of clients from the start of a rollout on, by phase and result.
+//! Collects the requests of a run's clients by route, with what a rollout was doing at the time.
 
 use super::Rollouts;
 use super::steps::{Phase, Step};
-use crate::assertions::LateFailure;
 use crate::external::Route;
 use crate::host::Run;
-use crate::requests::{FailureKind, Sample, Source, Table};
-use squall::engine::plan::Plan;
-use squall::engine::run::{Ending, Outcome};
-use squall::engine::scenario::Waiver;
-use squall::engine::subject::PlanError;
+use crate::requests::{FailureKind, Sample, Source, Status, Table};
 use squall::prelude::*;
-use squall::sorted::{VecMap, VecSet};
+use squall::sorted::VecMap;
+use std::fmt::{self, Display};
 
-const NEW_REQUESTS: &str = "answered by the new version, in any phase";
-
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Traffic {
-    /// How many requests of each phase got a response other than a server error.
-    served: VecMap<&'static str, u64>,
-    failures: Vec<Failure>,
-    /// The route and the error of each failed request, at any time.
-    errors: VecSet<(String, String)>,
+    pub(super) routes: VecMap<RouteKey, Series>,
     /// How many requests, from clients or from other services, have reached the new version.
-    new_requests: Option<u64>,
-    has_begun: bool,
-    is_unfinished: bool,
+    pub(super) new_requests: Option<u64>,
+    pub(super) has_begun: bool,
+    pub(super) is_unfinished: bool,
+    /// False for a plan from before release 0.1.6.
+    pub(super) is_revised: bool,
 }
 
-struct Failure {
-    sent: Time,
-    phase: Phase,
-    kind: String,
-    /// The route and the error.
-    key: (String, String),
-    event: Option<EventId>,
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RouteKey {
+    /// Such as `GET /orders/*`.
+    pub(super) line: String,
+    pub(super) service: String,
+}
+
+/// The requests of one route, in the order in which they were sent.
+#[derive(Clone, Default)]
+pub(super) struct Series {
+    pub(super) requests: Vec<ClientRequest>,
+    /// The declared operations that send these requests.
+    pub(super) operations: Vec<String>,
+    /// Whether the external client sends some of the requests.
+    pub(super) is_external: bool,
+}
+
+#[derive(Clone)]
+pub(super) struct ClientRequest {
+    pub(super) sent: Time,
+    pub(super) ended: Time,
+    pub(super) status: Status,
+    pub(super) event: Option<EventId>,
+    /// The phase in which the request ended, or `None` if it does not count for a rollout.
+    pub(super) phase: Option<Phase>,
+    pub(super) version: Version,
+    /// How the request has failed, if it counts.
+    pub(super) symptom: Option<Symptom>,
+}
+
+/// The version that has handled a request, in all services that the request may have passed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Version {
+    Old,
+    Either,
+    New,
+}
+
+#[derive(Clone)]
+pub(super) struct Symptom {
+    /// Such as `cut in flight`.
+    pub(super) kind: String,
+    /// Whether a replica refused the request while the rollout had stopped it.
+    pub(super) is_downtime: bool,
+}
+
+impl Display for RouteKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "`{}` to {}", self.line, self.service)
+    }
+}
+
+impl ClientRequest {
+    pub(super) fn failure(&self) -> Option<&str> {
+        if let Status::Failed(error) = &self.status { Some(error) } else { None }
+    }
+
+    pub(super) fn has_succeeded(&self) -> bool {
+        self.status == Status::Succeeded
+    }
+
+    pub(super) fn is_rate_limited(&self) -> bool {
+        self.client_error_code() == Some(429)
+    }
+
+    pub(super) fn error(&self) -> Option<&str> {
+        if let Status::Rejected(error) = &self.status { Some(error) } else { self.failure() }
+    }
+
+    /// Returns the code in the status line of an HTTP client error.
+    pub(super) fn client_error_code(&self) -> Option<u16> {
+        let Status::Rejected(line) = &self.status else { return None };
+        line.split(' ').next()?.parse().ok()
+    }
 }
 
 impl Traffic {
-    pub(crate) fn collect(run: &Run, table: &Table, routes: &[Route]) -> Traffic {
+    pub(crate) fn collect(run: &Run, table: &Table, external: &[Route]) -> Traffic {
         let rollouts = run.rollouts.borrow();
-        let is_unfinished = rollouts
-            .steps
-            .values()
-            .flatten()
-            .any(|it| !matches!(it, Step::Wait(_) | Step::Enter(_)));
-        let mut traffic =
-            Traffic { has_begun: !rollouts.phases.is_empty(), is_unfinished, ..Traffic::default() };
-        let mut add = |server: NodeId, route: &str, sample: &Sample, event| {
-            let service = rollouts.service_of(server, &run.roster);
-            let key =
-                sample.failure().map(|it| (format!("`{route}` to {service}"), it.to_string()));
-            traffic.errors.extend(key.clone());
-            let latest = rollouts.phases.iter().rfind(|it| Some(it.0) <= sample.ended);
-            let Some(&(_, phase)) = latest else { return };
-            // A client of the service would have been sent to a replica that is in service.
-            let serves = |it| {
-                rollouts.service_of(it, &run.roster) == service
-                    && !rollouts.is_absent(it, sample.sent)
-            };
-            if sample.is_long_poll || !serves(server) && run.roster.nodes().any(serves) {
-                return;
-            }
-            match key {
-                None => *traffic.served.entry(phase.name()).or_default() += 1,
-                Some(key) => {
-                    let kind = rollouts.classify(run, table, server, sample);
-                    traffic.failures.push(Failure { sent: sample.sent, phase, kind, key, event });
-                }
-            }
+        let mut steps = rollouts.steps.values().flatten();
+        let mut traffic = Traffic {
+            routes: VecMap::new(),
+            new_requests: rollouts.count_new_requests(run, table, external),
+            has_begun: !rollouts.phases.is_empty(),
+            is_unfinished: steps.any(|step| !matches!(step, Step::Wait(_) | Step::Enter(_))),
+            is_revised: run.rules.is_revised(),
         };
-        for route in routes.iter().filter(|it| it.has_worked()) {
+        let key_of = |line: String, server| RouteKey {
+            line,
+            service: rollouts.service_of(server, &run.roster).to_string(),
+        };
+        for route in external.iter().filter(|route| route.has_worked()) {
+            let series = traffic.routes.entry(key_of(route.line(), route.node)).or_default();
+            series.is_external = true;
             for (sample, event) in route.samples.iter().zip(&route.events) {
-                add(route.node, &route.line(), sample, Some(*event));
+                let request = rollouts.describe(run, table, route.node, sample);
+                series.requests.push(ClientRequest { event: Some(*event), ..request });
             }
         }
+        let declared = run.cluster().declared.clone().filter(|_| run.rules.is_revised());
         for ((peers, route), row) in table.rows.iter() {
             let is_load = matches!(peers.source, Source::Client | Source::Driver | Source::Test)
                 || run.roster.is_client_program(peers.client);
-            if is_load && let Ok(server) = peers.server {
-                row.samples.iter().for_each(|it| add(server, route.name(), it, None));
+            let (true, Ok(server)) = (is_load, peers.server) else { continue };
+            let (line, operations) = match &declared {
+                Some(declared) if peers.source == Source::Client => {
+                    declared.match_route(route.name())
+                }
+                _ => (route.name().to_string(), Vec::new()),
+            };
+            let series = traffic.routes.entry(key_of(line, server)).or_default();
+            if !operations.is_empty() {
+                series.operations = operations;
+            }
+            for sample in row
+                .samples
+                .iter()
+                .filter(|sample| sample.error().is_some() || sample.ended.is_some())
+            {
+                let mut request = rollouts.describe(run, table, server, sample);
+                if run.rules.is_revised() && rollouts.is_absent(peers.client, request.ended) {
+                    request.phase = None;
+                }
+                series.requests.push(request);
             }
         }
-        traffic.new_requests = rollouts.count_new_requests(run, table, routes);
-        traffic.failures.sort_by_key(|it| it.sent);
+        for series in traffic.routes.values_mut() {
+            series.requests.sort_by_key(|request| request.sent);
+        }
         traffic
     }
 
-    /// Reports the failures that the control does not have, and applies `checks.rollout_failures`.
-    pub(crate) fn judge(
-        &mut self,
-        plan: &Plan,
-        outcome: &mut Outcome,
-        run_control: &dyn Fn() -> Result<Traffic, PlanError>,
-    ) -> Result<(), PlanError> {
-        if !self.has_begun {
-            return Ok(());
-        }
-        let usual = if self.failures.is_empty() { VecSet::new() } else { run_control()?.errors };
-        let mut counts: VecMap<(&str, &str), u64> =
-            self.served.iter().map(|it| ((*it.0, "served"), *it.1)).collect();
-        for Failure { phase, kind, key, .. } in &self.failures {
-            let kind = if usual.contains(key) { "fails without a rollout too" } else { kind };
-            *counts.entry((phase.name(), kind)).or_default() += 1;
-        }
-        counts.extend(self.new_requests.map(|it| ((Phase::Rollout.name(), NEW_REQUESTS), it)));
-        let mut observations = outcome.stats.observations();
-        observations.rollout_requests =
-            counts.iter().map(|(it, count)| (it.0.to_string(), it.1.to_string(), *count)).collect();
-        outcome.stats.set_observations(&observations);
-        self.failures.retain(|it| !usual.contains(&it.key));
-        if outcome.ending != Ending::Passed {
-            return Ok(());
-        }
-        if let Some(limit) = plan.checks.rollout_failures()
-            && self.failures.len() as u64 > limit
-        {
-            let Failure { sent, phase, kind, key: (route, error), event } = &self.failures[0];
-            let (count, phase, sent) =
-                (self.failures.len(), phase.name(), sent.as_nanos() as f64 / 1e9);
-            let sentence = format!(
-                "{route} failed at {sent:.1} s ({phase}: {kind}) with `{error}`, which it never \
-                 does without the rollout; failed requests: {count}, where \
-                 `checks.rollout_failures` allows {limit}"
-            );
-            let failure = PropertyFailure::new("rollout-failures", sentence).with_witnesses(*event);
-            LateFailure { property: "serves", cause: kind.clone(), failure }.apply(outcome);
-        } else if self.is_unfinished {
-            let reason =
-                "the calm began before the rollout had finished; raise `scenario.duration`";
-            outcome.ending = Ending::Undecided(reason.to_string());
-        } else if self.new_requests == Some(0) {
-            let sentence = "the new version has answered no request".to_string();
-            outcome
-                .oversights
-                .push(crate::assertions::warning(Waiver::UnreachedServices.name(), sentence));
-        } else if self.served.is_empty() && plan.checks.rollout_failures().is_some() {
-            let sentence =
-                "`checks.rollout_failures` saw no request succeed; add `--request` or `--api`";
-            outcome.oversights.push(crate::assertions::warning(
-                Waiver::NoSuccessfulRequests.name(),
-                sentence.to_string(),
-            ));
-        }
-        Ok(())
+    /// Estimates the memory that the requests use, in bytes.
+    pub(crate) fn size(&self) -> usize {
+        self.routes.values().map(|series| size_of_val(series.requests.as_slice())).sum()
+    }
+
+    pub(super) fn requests(&self, route: &RouteKey) -> &[ClientRequest] {
+        self.routes.get(route).map_or(&[], |series| &series.requests)
     }
 }
 
 impl Rollouts {
+    fn describe(&self, run: &Run, table: &Table, server: NodeId, sample: &Sample) -> ClientRequest {
+        let latest = self.phases.iter().rfind(|(start, _)| Some(*start) <= sample.ended);
+        let mut request = ClientRequest {
+            sent: sample.sent,
+            ended: sample.ended.unwrap_or(Time::MAX),
+            status: sample.status.clone(),
+            event: None,
+            phase: None,
+            version: Version::Old,
+            symptom: None,
+        };
+        let Some(&(_, phase)) = latest else { return request };
+        // A client of the service would have been sent to a replica that is in service.
+        let service = self.service_of(server, &run.roster);
+        let serves = |node| {
+            self.service_of(node, &run.roster) == service && !self.is_absent(node, sample.sent)
+        };
+        if !sample.is_long_poll && (serves(server) || !run.roster.nodes().any(serves)) {
+            request.phase = Some(phase);
+            request.version = self.version_behind(run, server, sample.sent);
+            request.symptom = sample.failure().map(|_| self.classify(run, table, server, sample));
+        }
+        request
+    }
+
+    /// Returns true if a rollout has started some node of the service of `node`.
+    fn is_replaced(&self, run: &Run, node: NodeId) -> bool {
+        let service = |node| self.service_of(node, &run.roster);
+        self.versions.iter().any(|(other, ..)| service(*other) == service(node))
+    }
+
+    /// Returns the version of `server`, and of the replicas of other services that it may call.
+    fn version_behind(&self, run: &Run, server: NodeId, time: Time) -> Version {
+        let service = |node| self.service_of(node, &run.roster);
+        let is_involved = |node: &NodeId| {
+            let is_callable = service(*node) != service(server) && !self.is_absent(*node, time);
+            (*node == server || is_callable) && self.is_replaced(run, *node)
+        };
+        let involved = Vec::from_iter(run.roster.nodes().filter(is_involved));
+        match involved.iter().filter(|node| self.version(**node, time) == "new").count() {
+            0 => Version::Old,
+            count if count == involved.len() => Version::New,
+            _ => Version::Either,
+        }
+    }
+
     /// Returns `None` if no server has been replaced.
     fn count_new_requests(&self, run: &Run, table: &Table, routes: &[Route]) -> Option<u64> {
         let rows =
@@ -163,9 +224,8 @@ impl Rollouts {
 
     /// Names the kind of a failure. If a proxy has responded, and a request to a replaced service
     /// has failed meanwhile, that one decides.
-    fn classify(&self, run: &Run, table: &Table, server: NodeId, sample: &Sample) -> String {
-        let service = |node| self.service_of(node, &run.roster);
-        let is_replaced = |node| self.versions.iter().any(|it| service(it.0) == service(node));
+    fn classify(&self, run: &Run, table: &Table, server: NodeId, sample: &Sample) -> Symptom {
+        let is_replaced = |node| self.is_replaced(run, node);
         let is_nested = |it: &&Sample| {
             it.failure().is_some() && sample.sent <= it.sent && it.ended <= sample.ended
         };
@@ -177,14 +237,18 @@ impl Rollouts {
             peers.server.ok().filter(|it| is_replaced(*it)).zip(row.samples.iter().rfind(is_nested))
         });
         let (node, cause) = nested.max_by_key(|it| it.1.ended).unwrap_or((server, sample));
-        match FailureKind::of(cause.failure().unwrap_or_default()) {
+        let failure = FailureKind::of(cause.failure().unwrap_or_default());
+        let kind = match failure {
             FailureKind::Refused => "refused".to_string(),
             FailureKind::Cut => "cut in flight".to_string(),
             FailureKind::Timeout => "timed out".to_string(),
             FailureKind::Response if is_replaced(node) => {
                 format!("5xx from the {} version", self.version(node, cause.sent))
             }
-            FailureKind::Response => format!("5xx from {}", service(node)),
-        }
+            FailureKind::Response => format!("5xx from {}", self.service_of(node, &run.roster)),
+        };
+        let is_downtime =
+            matches!(failure, FailureKind::Refused) && self.is_absent(node, cause.sent);
+        Symptom { kind, is_downtime }
     }
 }

@@ -1,6 +1,7 @@
 //! Runs the controls of a run: the further runs that its verdict is compared with.
 
 use crate::health::{Findings, Links};
+use crate::rollout::{self, Traffic};
 use crate::workloads::declared::Rounds;
 use squall::RunHandles;
 use squall::engine::digest::FixedHasher;
@@ -24,6 +25,7 @@ pub(super) type Runner<'a> = &'a dyn Fn(&Plan, &Rounds) -> Result<Findings, Plan
 pub(super) struct Observed {
     pub(super) links: Arc<Links>,
     pub(super) trial: Option<Arc<Trial>>,
+    traffic: Arc<Traffic>,
 }
 
 /// A thread locks an entry while it runs the control, so that others wait for the result.
@@ -75,21 +77,40 @@ impl<'a> Controls<'a> {
 
     /// Runs a control, unless another run of the command has. The result depends only on the plan.
     pub(super) fn run_shared(&self, plan: &Plan) -> Result<Observed, PlanError> {
+        self.run_shared_with(plan, &Rounds::default())
+    }
+
+    fn run_shared_with(&self, plan: &Plan, rounds: &Rounds) -> Result<Observed, PlanError> {
         let mut hasher = FixedHasher::new();
         hasher.write(serde_json::json!(without_outputs(plan)).to_string().as_bytes());
+        hasher.write(format!("{rounds:?}").as_bytes());
         let entry = lock(self.cache).entries.entry(hasher.finish()).or_default().clone();
         let mut result = lock(&entry);
         if let Some(observed) = &*result {
             return Ok(observed.clone());
         }
-        let Findings { links, trial, .. } = self.run(plan)?;
-        let size = ENTRY_SIZE + trial.as_ref().map_or(0, Trial::size);
+        let Findings { links, trial, rollout, .. } = self.run_with_rounds(plan, rounds)?;
+        let size = ENTRY_SIZE + trial.as_ref().map_or(0, Trial::size) + rollout.size();
         let mut cache = lock(self.cache);
         cache.size += size;
         if cache.size > SIZE_MAX {
             *cache = Cache { entries: BTreeMap::from([(hasher.finish(), entry.clone())]), size };
         }
-        Ok(result.insert(Observed { links: links.into(), trial: trial.map(Arc::new) }).clone())
+        let observed =
+            Observed { links: links.into(), trial: trial.map(Arc::new), traffic: rollout.into() };
+        Ok(result.insert(observed).clone())
+    }
+
+    pub(super) fn run_for_rollout(
+        &self,
+        control: rollout::Control,
+    ) -> Result<Arc<Traffic>, PlanError> {
+        let rollout::Control { plan, rounds: operations, external_pace, is_shared } = control;
+        let rounds = Rounds { operations, read_backs: None, external_pace };
+        if is_shared {
+            return Ok(self.run_shared_with(&plan, &rounds)?.traffic);
+        }
+        Ok(self.run_with_rounds(&plan, &rounds)?.rollout.into())
     }
 
     /// Runs a reference of an experiment; see [`squall_experiments::Runner`].

@@ -181,11 +181,12 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         let (outcome, trial) = (&mut output.report.outcome, findings.trial.take());
         let run = |plan: &Plan, rounds: &Rounds| run_control::<P>(plan, rounds, &inherited);
         let controls = Controls::new(&inherited.handles, &run);
-        let judged = outages::judge(plan, findings, outcome, &controls).and_then(|()| {
+        let judged = outages::judge(plan, &mut findings, outcome, &controls).and_then(|()| {
             comparison::judge(plan, trial, outcome, &|plan| controls.run_reference(plan))
         });
         judged.or_else(|error| assertions.failed.absorb_error(error, outcome))?;
         assertions.failed.conclude(outcome);
+        findings.annex.store_in(outcome);
         plan.checks.remove_allowed(&mut outcome.oversights);
         Ok(output)
     }
@@ -317,11 +318,11 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
         if let Some(description) = run.step_limit.get() {
             outcome.ending = Ending::OutOfSteps(description.clone());
             outcome.cause = Some("busy loop".to_string());
-            return Ok((output, health::Findings::default(), run.assertions.clone()));
+            return Ok((output, health::Findings::without_verdict(&run), run.assertions.clone()));
         }
         if let Some(error) = run.error() {
             run.assertions.failed.absorb_error(error, outcome)?;
-            return Ok((output, health::Findings::default(), run.assertions.clone()));
+            return Ok((output, health::Findings::without_verdict(&run), run.assertions.clone()));
         }
         run.assertions.update_outcome(&plan, outcome);
         health::check_remaining_panics(&run);
@@ -347,7 +348,7 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
         findings.trial = run.trial.take();
         if let Some(error) = run.error() {
             run.assertions.failed.absorb_error(error, outcome)?;
-            return Ok((output, health::Findings::default(), run.assertions.clone()));
+            return Ok((output, health::Findings::without_verdict(&run), run.assertions.clone()));
         }
         run.unmet_needs.borrow().update_outcome(&run.roster, outcome);
         outcome.oversights.extend(run.warnings());
@@ -406,6 +407,9 @@ fn prepare_recovery(
         && let Purpose::Control(rounds) = purpose
     {
         run.external().end_as_planned();
+        if let Some((line, pause)) = &rounds.external_pace {
+            run.external().set_pace(line, *pause);
+        }
         declared.inspect(|declared| declared.schedule_rounds(rounds));
     }
 }

@@ -26,11 +26,11 @@ const MIN_WINDOW: Span = Span::secs(10);
 /// Compares a run with its control, as far as its findings require.
 pub(super) fn judge(
     plan: &Plan,
-    mut findings: Findings,
+    findings: &mut Findings,
     outcome: &mut Outcome,
     controls: &Controls<'_>,
 ) -> Result<(), PlanError> {
-    check_pointers(plan, &findings, controls)?;
+    check_pointers(plan, findings, controls)?;
     // The workload of a control must end when that of the run did, so that both try the operations
     // on a similar state. All other suspects need a control with a longer calm.
     let is_declared = |it: &Suspect| {
@@ -41,12 +41,11 @@ pub(super) fn judge(
         [(declared, Span::ZERO), (others, outcome.simulated.since(Time::ZERO))]
     {
         if !suspects.is_empty() && outcome.violation().is_none() {
-            judge_suspects(plan, length, suspects, &findings, outcome, controls)?;
+            judge_suspects(plan, length, suspects, findings, outcome, controls)?;
         }
     }
-    findings
-        .rollout
-        .judge(plan, outcome, &|| Ok(controls.run(&without_faults(plan, Span::ZERO))?.rollout))?;
+    let comparisons = &mut findings.annex.annex.comparisons;
+    findings.rollout.judge(plan, outcome, comparisons, &|plan| controls.run_for_rollout(plan))?;
     if outcome.ending == Ending::Passed && findings.has_faults {
         judge_links(plan, &findings.links, outcome, controls)?;
     }

@@ -89,12 +89,18 @@ pub(super) fn add_defaults(table: &mut Value, scenario: &Scenario, config: &Conf
         table[PlanKey::StopsLikeDocker.name()] = true.into();
     }
     table[PlanKey::ComparesRecovery.name()] = true.into();
+    table[PlanKey::Revision.name()] = Rules::REVISION.into();
     table[PlanKey::ShufflesAddresses.name()] = true.into();
     table[PlanKey::ContinuesAfterAssertions.name()] = true.into();
 }
 
 fn take_rules(config: &mut Value) -> Result<Rules, PlanError> {
+    let revision = take_key(config, PlanKey::Revision)?;
+    if revision > Rules::REVISION {
+        return Err(PlanError(format!("plan.config.revision: {revision} needs a newer squall")));
+    }
     Ok(Rules {
+        revision,
         shuffles_addresses: take_key(config, PlanKey::ShufflesAddresses)?,
         continues_after_assertions: take_key(config, PlanKey::ContinuesAfterAssertions)?,
         compares_recovery: take_key(config, PlanKey::ComparesRecovery)?,

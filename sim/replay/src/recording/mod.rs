@@ -1,6 +1,7 @@
 //! The in-memory form of a recorded run, indexed for looking up the state at any event.
 
-pub(crate) mod event_store;
+pub(crate) mod captured;
+mod event_store;
 pub(crate) mod log_lines;
 pub(crate) mod programs;
 pub(crate) mod read;

@@ -77,6 +77,7 @@ const PROGRAMS_EXCEPTIONS: &[(&str, &str)] = &[
     ("process/mod.rs", "health"),
     ("process/report.rs", "health"),
     // These read the state of the declared operations.
+    ("health/annex.rs", "workloads"),
     ("health/suspects.rs", "workloads"),
     ("host/progress/mod.rs", "workloads"),
     ("host/protocol.rs", "workloads"),

@@ -126,6 +126,7 @@ fn render_report(
         }
         is_incomplete = limits.stop_condition(console)();
     }
+    secrets::hide_captured_values(&mut recording, findings.as_mut());
     prepare_for_people(&mut recording, name);
     let plan = &mut recording.header.plan;
     let origin = match code {

@@ -225,7 +225,7 @@ fn code_name(names: &str, code: u32) -> String {
     names.split(' ').nth(code as usize).map_or_else(|| code.to_string(), str::to_string)
 }
 
-fn percent_decode(text: &str) -> String {
+pub(crate) fn percent_decode(text: &str) -> String {
     let mut parts = text.split('%');
     let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
     for part in parts {

@@ -66,6 +66,8 @@ pub(crate) struct Record {
     whole_result: Option<String>,
     /// The result of a later attempt, if it differs from `result`.
     pub(super) other_result: Option<Value>,
+    /// Whether a later attempt has succeeded too.
+    pub(super) was_repeated: bool,
     /// The event at which `result` arrived.
     pub(crate) event: EventId,
     /// The start of the latest response that was no success.
@@ -83,6 +85,11 @@ fn now() -> Time {
 impl Journal {
     pub(super) fn record_of(&mut self, request: &Request<WorkloadModel>) -> &mut Record {
         &mut self.records[self.by_request[&(request.process, request.number)]]
+    }
+
+    /// Returns the record of the call with this id.
+    pub(super) fn find(&self, id: u64) -> Option<&Record> {
+        self.records.iter().rfind(|record| record.call.id == id)
     }
 
     /// Returns the record indices of the successful calls of the operation `name`, oldest first.
@@ -185,6 +192,7 @@ impl DeclaredWorkload {
             result: None,
             whole_result: None,
             other_result: None,
+            was_repeated: false,
             event: EventId::BEGINNING,
             error: None,
             status: 0,
@@ -219,6 +227,8 @@ impl DeclaredWorkload {
             let whole = self.reduce(&result.name, &mut result.value);
             if record.result.is_none() {
                 record.whole_result = whole;
+            } else {
+                record.was_repeated = true;
             }
         }
         match (outcome, &record.result) {

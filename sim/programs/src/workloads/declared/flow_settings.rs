@@ -3,7 +3,7 @@
 use super::codec::Codec;
 use crate::base::{InvalidSetting, invalid};
 use crate::config::{ACCOUNT, Capture, Client, Config, Declaration, Session, expand, is_name};
-use squall::engine::scenario::tables::{Arrivals, Consistency, TimeLimit};
+use squall::engine::scenario::tables::{Arrivals, Checks, Consistency, TimeLimit};
 use squall::engine::scenario::{Roster, Scenario};
 
 /// Returns true if the session has a value for the placeholder `name`.
@@ -15,6 +15,12 @@ pub(super) fn is_session_value(name: &str, config: &Config) -> bool {
 pub(super) fn is_settable_header(name: &str) -> bool {
     let managed = ["content-length", "transfer-encoding", "accept-encoding"];
     is_name(name) && !managed.contains(&name.to_lowercase().as_str())
+}
+
+pub(super) fn allows_tries(checks: &Checks) -> bool {
+    checks.recovers_within != Some(TimeLimit::Off)
+        && checks.consistency != Some(Consistency::Convergent)
+        && checks.always.as_ref().is_none_or(|names| names.iter().any(|name| name == "serves"))
 }
 
 pub(super) fn find_unknown(template: &str, is_known: &dyn Fn(&str) -> bool) -> Option<String> {
@@ -119,10 +125,7 @@ fn find_problem(
         }
         Capture::Header(_) | Capture::Cookie(_) => true,
     };
-    let checks = &scenario.checks;
-    let has_tries = checks.recovers_within != Some(TimeLimit::Off)
-        && checks.consistency != Some(Consistency::Convergent)
-        && checks.always.as_ref().is_none_or(|names| names.iter().any(|it| it == "serves"));
+    let has_tries = allows_tries(&scenario.checks);
     let (key, problem) = if http.is_some() && grpc.is_some() {
         ("grpc", "an operation has either `http` or `grpc`")
     } else if server.is_some()

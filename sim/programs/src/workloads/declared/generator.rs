@@ -209,7 +209,9 @@ impl DeclaredWorkload {
     }
 
     pub(super) fn draw_arguments(&self, name: &str, id: u64, random: &mut Stream) -> Call {
+        let declaration = &self.declarations[name];
         let mut unique = id;
+        let mut patterns: Vec<String> = Vec::new();
         let mut draw = |argument: &Argument| {
             let (low, high) = argument.bounds().unwrap_or_default();
             Arg::Value(match argument {
@@ -218,7 +220,14 @@ impl DeclaredWorkload {
                     unique += UNIQUE_STEP;
                     (unique - UNIQUE_STEP).into()
                 }
-                Argument::Text(pattern) => fill_text(pattern, id).into(),
+                Argument::Text(pattern) => {
+                    // Different hand-written patterns may be related, so they share a number.
+                    let is_rival = |other: &&String| declaration.derived || *other == pattern;
+                    let rivals = patterns.iter().filter(is_rival).count() as u64;
+                    let offset = if self.rules.is_revised() { rivals * UNIQUE_STEP } else { 0 };
+                    patterns.push(pattern.clone());
+                    fill_text(pattern, id + offset).into()
+                }
                 Argument::Range(_) => draw_integer(random, low, high).into(),
                 Argument::Choice(values) => {
                     values[random.below(values.len() as u64) as usize].clone()
@@ -233,8 +242,8 @@ impl DeclaredWorkload {
                 }
             })
         };
-        let args = self.declarations[name].args.iter().map(|(name, it)| (name.clone(), draw(it)));
-        let server = self.declarations[name].destination().map(|(kind, _)| kind.to_string());
+        let args = declaration.args.iter().map(|(name, it)| (name.clone(), draw(it)));
+        let server = declaration.destination().map(|(kind, _)| kind.to_string());
         let (name, args) = (name.to_string(), args.collect());
         Call {
             name,

@@ -15,10 +15,18 @@ impl DeclaredWorkload {
         let (journal, status) = (&mut *self.journal.borrow_mut(), response.status);
         let (record, name) = (journal.record_of(request), &call_of(request).name);
         let (declaration, session) = (&self.declarations[name], record.session);
-        (record.status, record.location) =
-            (status, response.location_id().or(record.location.take()));
+        let location = if self.rules.is_revised() {
+            response.location_id()
+        } else {
+            response.encoded_location_id()
+        };
+        record.status = status;
+        record.location = location.or(record.location.take());
         record.retry_after = response.retry_after();
-        if (matches!(status, 404 | 410)
+        // A try of recovery waits for its resource, which may not have appeared yet.
+        let may_appear =
+            self.rules.is_revised() && record.call.is_final() && !self.is_scripted.get();
+        if (matches!(status, 404 | 410) && !may_appear
             || declaration.line().starts_with("DELETE ") && declaration.accepts(status))
             && let Some(&target) = record.targets.first()
         {
@@ -31,6 +39,9 @@ impl DeclaredWorkload {
             self.log_out(session);
         }
         let captured = self.session(session).observe(declaration, response);
+        if !declaration.capture.is_empty() || self.is_step(name) {
+            self.record_login_values(session);
+        }
         if !declaration.capture.is_empty() && declaration.accepts(status) {
             self.match_captures(name, captured.as_ref().err(), &response.body);
         }
@@ -53,6 +64,10 @@ impl DeclaredWorkload {
         let call = call_of(request);
         let declaration = &self.declarations[&call.name];
         let (has_captures, status) = (self.observe(request, response), response.status);
+        // The engine would repeat a final read without regard to `Retry-After`, and then give up.
+        if self.is_postponed(self.journal.borrow_mut().record_of(request)) {
+            return decode_value(call, "rate-limited; read again later".into(), false);
+        }
         let is_absent = declaration.absent.contains(&status);
         if !(is_absent || declaration.accepts(status) && has_captures) {
             let is_rejected =

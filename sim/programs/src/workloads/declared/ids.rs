@@ -2,25 +2,19 @@
 //! although one is lost.
 
 use super::DeclaredWorkload;
-use super::attempts::Record;
+use super::attempts::{Journal, Record};
+use super::read_backs::Due;
 use crate::config::Declaration;
 use serde_json::Value;
 use squall::prelude::PropertyFailure;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 impl DeclaredWorkload {
     /// Returns each operation that got several ids, with the first reuse of an id if there is one.
     pub(crate) fn check_ids(&self) -> Vec<(String, Option<PropertyFailure>)> {
         let (journal, mut results) = (self.journal.borrow(), Vec::new());
-        // An operation that received an id may have deleted its object, and so freed the id.
         let due = self.list_due(&journal);
-        let is_passed_on = |write: &Record| {
-            if self.is_awaited(&write.call.name) {
-                return !due.iter().any(|it| journal.records[it.record].call.id == write.call.id);
-            }
-            let mut users = journal.records.iter().filter(|it| it.sources.contains(&write.call.id));
-            users.any(|it| !self.is_reader(&it.call.name))
-        };
+        let is_passed_on = |write: &Record| self.is_passed_on(&journal, &due, write);
         for (name, declaration) in &self.declarations {
             let Some(reader) = &declaration.read_back else { continue };
             let mut writes: BTreeMap<String, Vec<&Record>> = BTreeMap::new();
@@ -46,6 +40,27 @@ impl DeclaredWorkload {
             }
         }
         results
+    }
+
+    /// Returns the operations that have two writes whose ids must differ.
+    pub(super) fn list_compared_ids(&self) -> Vec<&str> {
+        let journal = self.journal.borrow();
+        let due = self.list_due(&journal);
+        let has_two_writes = |name: &str| {
+            let writes = journal.successes(name).iter().map(|index| &journal.records[*index]);
+            writes.filter(|write| !self.is_passed_on(&journal, &due, write)).nth(1).is_some()
+        };
+        let checked = self.declarations.iter().filter(|(_, declared)| declared.read_back.is_some());
+        checked.map(|(name, _)| name.as_str()).filter(|name| has_two_writes(name)).collect()
+    }
+
+    /// An operation that received an id may have deleted its object, and so freed the id.
+    fn is_passed_on(&self, journal: &Journal, due: &VecDeque<Due>, write: &Record) -> bool {
+        if self.is_awaited(&write.call.name) {
+            return !due.iter().any(|due| journal.records[due.record].call.id == write.call.id);
+        }
+        let mut users = journal.records.iter().filter(|user| user.sources.contains(&write.call.id));
+        users.any(|user| !self.is_reader(&user.call.name))
     }
 }
 

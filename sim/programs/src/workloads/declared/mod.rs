@@ -6,16 +6,19 @@
 mod attempts;
 mod call;
 mod codec;
+mod comparisons;
 mod flow_settings;
 mod generator;
 mod http;
 mod ids;
 mod pointers;
 mod properties;
+mod rate_limit;
 mod read_backs;
 mod recovery;
 mod resources;
 mod results;
+mod routes;
 mod sessions;
 mod settings;
 mod source;
@@ -25,6 +28,7 @@ mod variation;
 pub(crate) use attempts::{Attempt, Record};
 pub(crate) use call::{Arg, Args, Call, CallResult, call_of};
 pub(crate) use codec::{Codec, Hop, Invocation, escape_url};
+pub(crate) use comparisons::{FaultTimes, name_recovery};
 pub(crate) use generator::example_value;
 pub(crate) use read_backs::Loss;
 pub(crate) use recovery::Rounds;
@@ -41,7 +45,7 @@ use crate::config::{Client, Config, Declarations};
 use attempts::Journal;
 use squall::engine::plan::Plan;
 use squall::prelude::{Span, Time};
-use squall::sorted::VecMap;
+use squall::sorted::{VecMap, VecSet};
 use std::cell::{Cell, RefCell};
 
 /// The declared operations of one run.
@@ -65,7 +69,11 @@ pub(crate) struct DeclaredWorkload {
     readers: Vec<String>,
     recovery_limit: Span,
     pub(crate) rules: Rules,
+    /// Whether the checks allow the tries of recovery, before which writes are awaited.
+    has_tries: bool,
     sessions: RefCell<VecMap<u32, SessionState>>,
+    /// Every value that a login has captured, and every cookie that it has set.
+    login_values: RefCell<VecSet<String>>,
     pub(crate) read_backs: RefCell<read_backs::ReadBacks>,
     pub(crate) journal: RefCell<Journal>,
     schedule: RefCell<recovery::Schedule>,
@@ -90,7 +98,9 @@ impl DeclaredWorkload {
             captured: config.captured_names(),
             readers: config.operations.values().filter_map(|it| it.read_back.clone()).collect(),
             recovery_limit: crate::base::recovery_limit(plan).unwrap_or_default(),
+            has_tries: flow_settings::allows_tries(&plan.checks),
             sessions: RefCell::default(),
+            login_values: RefCell::default(),
             read_backs: RefCell::default(),
             enabled: enabled.map(|(index, _)| index).collect(),
             declarations: config.operations,

@@ -67,24 +67,33 @@ impl DeclaredWorkload {
         verdict
     }
 
+    /// Returns true if the repetition of a call has returned something else.
+    pub(super) fn has_changed_result(&self, record: &Record) -> bool {
+        let declaration = &self.declarations[&record.call.name];
+        // Do not compare whole responses: a timestamp or a count can differ between attempts.
+        let has_stable_result = !declaration.has_request() || declaration.result.is_some();
+        record.other_result.is_some() && record.call.model.is_none() && has_stable_result
+    }
+
+    pub(super) fn has_found_nothing(&self, read: &Record) -> bool {
+        let Some(result) = &read.result else { return false };
+        result.is_empty() || !self.rules.compares_recovery && result.value == false
+    }
+
     fn check_call(&self, record: &Record, history: &WorkloadHistory) -> Option<HistoryVerdict> {
         let (call, result, entries) = (&record.call, record.result.as_ref()?, &history.operations);
         let find =
             |id| entries.iter().position(|it| it.operation.call().is_some_and(|it| it.id == id));
-        let declaration = &self.declarations[&call.name];
-        // Do not compare whole responses: a timestamp or a count can differ between attempts.
-        let has_stable_result = !declaration.has_request() || declaration.result.is_some();
         let (reason, problem, cause) = if let Some(element) = result.duplicate {
             let add = Operation::Set(GrowingSetOp::Add(element));
             let cause = entries.iter().position(|entry| *entry.operation.modelled() == add);
             ("applied-twice", format!("returned {element} more than once"), cause)
         } else if let Some(other) = &record.other_result
-            && call.model.is_none()
-            && has_stable_result
+            && self.has_changed_result(record)
         {
             let other = super::results::describe(other);
             ("applied-twice", format!("returned {result}, and {other} when it was repeated"), None)
-        } else if result.is_empty() || !self.rules.compares_recovery && result.value == false {
+        } else if self.has_found_nothing(record) {
             // A read in an explicit session is awaited, and judged when its time has run out.
             let index = find(call.reads_back.filter(|_| call.session.is_none())?)?;
             let write = &entries[index];

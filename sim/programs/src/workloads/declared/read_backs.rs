@@ -1,18 +1,19 @@
 //! Reads writes back one at a time, in the session that made them, and waits for expected values.
 //!
 //! This applies to an operation that is derived or has `expect`, and to all with `config.session`.
-//! The others use the engine's final reads.
+//! The others use the engine's final reads, and come here only if such a read is rate-limited.
 
 use super::DeclaredWorkload;
 use super::attempts::{Journal, Record};
 use super::call::{Arg, Call};
 use super::codec::Invocation;
+use super::rate_limit::Backoff;
 use super::results::describe;
-use crate::config::{is_same_value, plain_text};
+use crate::config::{is_same_value, plain_text, select_in_any_item};
 use crate::workloads::judge::WorkloadHistory;
 use squall::engine::processes::TryContext;
 use squall::prelude::*;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const RETRY_PAUSE: Span = Span::secs(1);
 /// The fewest failed calls after which a write counts as lost.
@@ -33,6 +34,8 @@ pub(crate) struct Loss {
     pub(crate) operation: String,
     /// The pointer of the field that differs, or an empty string if the resource is missing.
     pub(crate) field: String,
+    /// When the write was sent.
+    pub(super) written: Time,
     /// Whether the loss counts only if the control has none of its kind.
     pub(crate) needs_control: bool,
     pub(crate) reason: &'static str,
@@ -47,12 +50,31 @@ pub(crate) struct ReadBacks {
     is_waiting: bool,
     /// When the current write first failed to be read, and how often it has.
     failures: Option<(Time, u32)>,
+    backoff: Backoff,
+    /// How many writes were given up, because a rate limit did not end.
+    abandoned: usize,
     /// Before the reads, the earliest time for them. Afterwards, the time of the last one.
     pub(crate) time: Time,
     pub(crate) count: u64,
-    /// The operations and fields that have been read back.
-    pub(crate) checked: BTreeSet<(String, String)>,
+    /// The operations and fields that have been read back, with the start of the first such write.
+    pub(crate) checked: BTreeMap<(String, String), Time>,
     pub(crate) losses: Vec<Loss>,
+}
+
+/// How many acknowledged writes a run has read back, and how many it could not.
+pub(crate) struct ReadBackCounts {
+    pub(crate) checked: u64,
+    /// The writes that were never tried, because nodes were down.
+    pub(crate) untried: usize,
+    pub(crate) rate_limited: usize,
+}
+
+impl Record {
+    /// Returns true for one of the engine's final reads that has found a write, or found nothing.
+    pub(super) fn is_plain_read_back(&self) -> bool {
+        let is_plain = self.call.reads_back.is_some() && self.call.session.is_none();
+        is_plain && self.result.is_some() && !self.is_rate_limited()
+    }
 }
 
 impl DeclaredWorkload {
@@ -60,19 +82,49 @@ impl DeclaredWorkload {
         self.declarations[name].awaits_read_back(self.codec.session.is_some())
     }
 
-    /// Returns how many writes have been read back, and how many were never tried.
-    pub(crate) fn count_read_backs(&self) -> Option<(u64, usize)> {
+    /// Returns true for one of the engine's final reads that must be repeated after a rate limit.
+    pub(super) fn is_postponed(&self, read: &Record) -> bool {
+        let is_plain = read.call.reads_back.is_some() && read.call.session.is_none();
+        is_plain && read.is_rate_limited() && self.rules.is_revised() && self.has_tries
+    }
+
+    /// Returns `None` unless an operation is derived or has `read_back`.
+    pub(crate) fn count_read_backs(&self) -> Option<ReadBackCounts> {
         let (journal, state) = (self.journal.borrow(), self.read_backs.borrow());
-        let reads =
-            journal.records.iter().filter(|it| it.result.is_some() && it.call.session.is_none());
-        let plain = BTreeSet::from_iter(reads.filter_map(|it| it.call.reads_back)).len() as u64;
+        let reads = journal.records.iter().filter(|record| record.is_plain_read_back());
+        let plain = BTreeSet::from_iter(reads.map(|read| read.call.reads_back)).len() as u64;
         let applies = self.declarations.values().any(|it| it.derived || it.read_back.is_some());
-        applies.then(|| {
-            (
-                state.count + plain,
-                state.queue.as_ref().map_or_else(|| self.list_due(&journal).len(), VecDeque::len),
-            )
+        applies.then(|| ReadBackCounts {
+            checked: state.count + plain,
+            untried: state
+                .queue
+                .as_ref()
+                .map_or_else(|| self.list_queue(&journal).len(), VecDeque::len),
+            rate_limited: state.abandoned,
         })
+    }
+
+    /// Returns the operations that have written something, unless a loss has been found, or a model
+    /// or a final check with the history may have seen their effect.
+    pub(crate) fn list_unchecked_writes(&self) -> Vec<&str> {
+        let has_model = self.declarations.values().any(|declared| declared.model.is_some());
+        if has_model || self.keeps_history || !self.read_backs.borrow().losses.is_empty() {
+            return Vec::new();
+        }
+        let names = self.declarations.keys().map(String::as_str);
+        let writes = names.filter(|name| !self.is_read(name) && !self.is_step(name));
+        writes.filter(|name| self.has_success(name)).collect()
+    }
+
+    /// Returns the awaited writes, and those whose final read has been postponed.
+    fn list_queue(&self, journal: &Journal) -> VecDeque<Due> {
+        let mut queue = self.list_due(journal);
+        for read in journal.records.iter().filter(|record| self.is_postponed(record)) {
+            let mut records = journal.records.iter();
+            let write = records.position(|write| Some(write.call.id) == read.call.reads_back);
+            queue.extend(write.map(|record| Due { record, is_unchanged: false }));
+        }
+        queue
     }
 
     /// Returns the values by which a write's reader addresses it, and whether the write chose them.
@@ -159,12 +211,10 @@ impl DeclaredWorkload {
         cx: TryContext,
     ) -> Option<(Time, Call)> {
         let (state, journal) = (&mut *self.read_backs.borrow_mut(), &*self.journal.borrow());
-        let current = *state.queue.get_or_insert_with(|| self.list_due(journal)).front()?;
+        let current = *state.queue.get_or_insert_with(|| self.list_queue(journal)).front()?;
         let mut at = state.time.max(cx.now);
-        if std::mem::replace(&mut state.is_waiting, true)
-            && !self.judge_read(state, current, history, cx.now)
-        {
-            at = at + RETRY_PAUSE;
+        if std::mem::replace(&mut state.is_waiting, true) {
+            at = at + self.process_read(state, current, history, cx.now);
         }
         state.time = at;
         let (write, index) =
@@ -178,7 +228,34 @@ impl DeclaredWorkload {
         Some((at, Call { session: Some(write.session), ..call }))
     }
 
-    /// Updates `state` with the last call of the history. Returns false if that must be repeated.
+    /// Updates `state` with the last call of the history. Returns the pause before the next one.
+    fn process_read(
+        &self,
+        state: &mut ReadBacks,
+        due: Due,
+        history: &WorkloadHistory,
+        now: Time,
+    ) -> Span {
+        let journal = self.journal.borrow();
+        let call = history.operations.last().and_then(|entry| entry.operation.call());
+        let read = call.and_then(|call| journal.find(call.id)).filter(|_| self.rules.is_revised());
+        if let Some(read) = read.filter(|read| read.is_rate_limited()) {
+            let pause = state.backoff.next_pause(read, now);
+            if pause.is_none() {
+                state.abandoned = state.queue.replace(VecDeque::new()).unwrap_or_default().len();
+            }
+            return pause.unwrap_or_default();
+        }
+        if call.is_some_and(|call| call.reads_back.is_some()) {
+            state.backoff.reset();
+        }
+        if self.judge_read(state, due, history, now) {
+            return Span::ZERO;
+        }
+        read.and_then(Record::requested_pause).unwrap_or_default().max(RETRY_PAUSE)
+    }
+
+    /// Judges the last call of the history. Returns false if that must be repeated.
     fn judge_read(
         &self,
         state: &mut ReadBacks,
@@ -202,9 +279,9 @@ impl DeclaredWorkload {
         );
         let Some((reason, field, problem)) = self.find_problem(write, read, &fields) else {
             if call.reads_back.is_some() {
-                state
-                    .checked
-                    .extend(fields.into_iter().chain([String::new()]).map(|it| (name.clone(), it)));
+                for field in fields.into_iter().chain([String::new()]) {
+                    state.checked.entry((name.clone(), field)).or_insert(write.start);
+                }
                 (state.count, state.failures) = (state.count + 1, None);
                 state.queue.as_mut().and_then(VecDeque::pop_front);
             }
@@ -238,6 +315,7 @@ impl DeclaredWorkload {
         state.losses.push(Loss {
             operation: name.clone(),
             field,
+            written: write.start,
             needs_control,
             reason,
             message,
@@ -272,17 +350,20 @@ impl DeclaredWorkload {
             (&self.declarations[&write.call.name], self.session(write.session));
         let invocation = Invocation { declaration, args: &write.args(), session: Some(&session) };
         fields.iter().find_map(|field| {
-            let (found, expected) = (
-                result.value.pointer(field),
-                invocation.fill(&declaration.expect[field], plain_text),
-            );
-            let actual = found.map_or("nothing".to_string(), describe);
-            let problem = format!(
-                "has {actual} in `{field}`, and not `{}`",
-                crate::preview::shorten(&expected)
-            );
-            (!found.is_some_and(|it| is_same_value(it, &expected)))
-                .then(|| ("wrong-value", field.clone(), problem))
+            let expected = invocation.fill(&declaration.expect[field], plain_text);
+            // Nothing in a description says that a list keeps its order.
+            let found = if declaration.derived && self.rules.is_revised() {
+                select_in_any_item(&result.value, field)
+            } else {
+                Vec::from_iter(result.value.pointer(field))
+            };
+            if found.iter().any(|value| is_same_value(value, &expected)) {
+                return None;
+            }
+            let actual = result.value.pointer(field).map_or("nothing".to_string(), describe);
+            let expected = crate::preview::shorten(&expected);
+            let problem = format!("has {actual} in `{field}`, and not `{expected}`");
+            Some(("wrong-value", field.clone(), problem))
         })
     }
 

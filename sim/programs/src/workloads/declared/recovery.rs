@@ -4,7 +4,9 @@
 //! failure. It then gets a last round after `checks.recovers_within`. Only that one is judged.
 
 use super::DeclaredWorkload;
+use super::attempts::Record;
 use super::call::Call;
+use super::rate_limit::Backoff;
 use crate::config::SetupRules;
 use crate::requests::{Round, TRIES, Try};
 use crate::workloads::generator::Draft;
@@ -17,6 +19,9 @@ use std::collections::VecDeque;
 const FIRST_PAUSE: Span = Span::millis(20);
 /// The pause before each try of a last round. It is that of the external client.
 const LAST_PAUSE: Span = Span::millis(500);
+
+/// How long after its creation a resource may be missing. The API trial waits as long.
+const APPEARS_WITHIN: Span = Span::secs(15);
 
 /// The session in which operations are tried.
 const SESSION: u32 = 1;
@@ -39,15 +44,20 @@ pub(super) struct Schedule {
     /// When the current try began.
     began: Option<Time>,
     last_rounds: Vec<(String, Vec<Try>)>,
+    backoff: Backoff,
+    /// Whether a resource has failed to appear in the current round, which then waits for no other.
+    has_waited_in_vain: bool,
 }
 
 /// The last tries of a run, which its control repeats.
-#[derive(Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rounds {
     /// Each of these operations gets a round of tries from the given time on.
     pub(crate) operations: Vec<(String, Time)>,
     /// When the read-backs ended, if they found a loss.
     pub(crate) read_backs: Option<Time>,
+    /// A route of the external client that the control sends more often, and its pause.
+    pub(crate) external_pace: Option<(String, Span)>,
 }
 
 impl DeclaredWorkload {
@@ -71,8 +81,12 @@ impl DeclaredWorkload {
         if let Some(read) = self.next_read_back(history, cx) {
             return Some(read);
         }
-        let Schedule { rounds, tries, steps, began, last_rounds } =
-            &mut *self.schedule.borrow_mut();
+        let schedule = &mut *self.schedule.borrow_mut();
+        if let Some(repetition) = self.repeat_step(schedule, history, cx) {
+            return Some(repetition);
+        }
+        let Schedule { rounds, tries, steps, began, last_rounds, has_waited_in_vain, .. } =
+            schedule;
         let rounds = rounds.get_or_insert_with(|| self.first_rounds(history, cx));
         let index = history.operations.len();
         if steps.is_empty()
@@ -101,6 +115,7 @@ impl DeclaredWorkload {
         };
         if began.is_none() {
             *began = Some(at);
+            *has_waited_in_vain &= !tries.is_empty();
             // A login before each try could exceed a rate limit, and costs a password hash.
             if self.is_step(name) || tries.is_empty() && matches!(stage, Stage::Last(_)) {
                 self.log_out(SESSION);
@@ -111,8 +126,57 @@ impl DeclaredWorkload {
                 steps.push_back(name.clone());
             }
         }
+        Some((at, self.generate_step(&steps.pop_front()?, cx.client, index)))
+    }
+
+    fn generate_step(&self, name: &str, client: u32, index: usize) -> Call {
         let session = self.codec.session.as_ref().map(|_| SESSION);
-        Some((at, Call { session, ..self.generate_try(&steps.pop_front()?, cx.client, index) }))
+        Call { session, ..self.generate_try(name, client, index) }
+    }
+
+    /// Returns the latest call of a try again, if it was rate-limited or came too early.
+    fn repeat_step(
+        &self,
+        schedule: &mut Schedule,
+        history: &WorkloadHistory,
+        cx: TryContext,
+    ) -> Option<(Time, Call)> {
+        if schedule.began.is_none() || !self.rules.is_revised() {
+            return None;
+        }
+        let call = history.operations.last()?.operation.call()?;
+        let pause = self.find_pause(schedule, self.journal.borrow().find(call.id)?, cx.now)?;
+        let mut name = call.name.clone();
+        // After a failure, the steps of a login begin again.
+        if self.is_step(&name) {
+            schedule.steps.retain(|step| !self.is_step(step));
+            for step in Vec::from_iter(self.remaining_steps(SESSION)).into_iter().rev() {
+                schedule.steps.push_front(step.clone());
+            }
+            name = schedule.steps.pop_front()?;
+        }
+        Some((cx.now + pause, self.generate_step(&name, cx.client, history.operations.len())))
+    }
+
+    fn find_pause(&self, schedule: &mut Schedule, record: &Record, now: Time) -> Option<Span> {
+        if record.is_rate_limited() {
+            return schedule.backoff.next_pause(record, now);
+        }
+        // The success of a step that is repeated anyway is no progress.
+        if schedule.steps.is_empty() || !self.is_step(&record.call.name) {
+            schedule.backoff.reset();
+        }
+        let is_listed = self.declarations[&record.call.name].fails.contains(&record.status);
+        if record.status != 404
+            || record.result.is_some()
+            || is_listed
+            || schedule.has_waited_in_vain
+        {
+            return None;
+        }
+        let age = now.since(self.journal.borrow().records[*record.targets.first()?].end?);
+        schedule.has_waited_in_vain = age >= APPEARS_WITHIN;
+        (!schedule.has_waited_in_vain).then(|| age.max(FIRST_PAUSE).min(APPEARS_WITHIN - age))
     }
 
     /// Returns a round for each operation of the workload that has failed since the faults, and a
@@ -128,11 +192,24 @@ impl DeclaredWorkload {
                 (cx.first_after_faults..history.operations.len()).filter(is_own).peekable();
             if recent.peek().is_none() && (0..cx.first_after_faults).any(|index| is_own(&index)) {
                 rounds.push_back((name.clone(), Stage::First(1)));
-            } else if recent.any(|index| self.error_of(history, index).is_some()) {
-                rounds.push_back((name.clone(), Stage::First(TRIES)));
+                continue;
+            }
+            let mut failed =
+                recent.filter(|index| self.error_of(history, *index).is_some()).peekable();
+            if failed.peek().is_some() {
+                // A whole round under a rate limit could take hours.
+                let is_limited = self.rules.is_revised()
+                    && failed.all(|index| self.was_rate_limited(history, index));
+                rounds.push_back((name.clone(), Stage::First(if is_limited { 1 } else { TRIES })));
             }
         }
         rounds
+    }
+
+    fn was_rate_limited(&self, history: &WorkloadHistory, index: usize) -> bool {
+        let journal = self.journal.borrow();
+        let call = history.operations[index].operation.call();
+        call.and_then(|call| journal.find(call.id)).is_some_and(Record::is_rate_limited)
     }
 
     /// Returns why the call at a history index did not succeed. A 4xx that the operation lists is

@@ -27,7 +27,16 @@ impl DeclaredWorkload {
         let arguments = self.declarations.values().flat_map(|it| it.args.values());
         let used = arguments.filter_map(Argument::source).filter(|it| it.0 == name).map(|it| it.1);
         let writers = self.declarations.values().filter(|it| it.read_back.as_deref() == Some(name));
-        for pointer in used.chain(writers.flat_map(|it| it.expect.keys().map(String::as_str))) {
+        let expected = writers.flat_map(|writer| {
+            let is_unordered = writer.derived && self.rules.is_revised();
+            let pointers = writer.expect.keys().map(String::as_str);
+            pointers.map(move |pointer| (pointer, is_unordered))
+        });
+        let expected = expected.map(|(pointer, is_unordered)| match find_list(value, pointer) {
+            Some(list) if is_unordered => list,
+            _ => pointer,
+        });
+        for pointer in used.chain(expected) {
             let Some(part) = value.pointer(pointer) else { continue };
             if let Some(slot) = reduced.pointer_mut(pointer) {
                 slot.clone_from(part);
@@ -41,6 +50,12 @@ impl DeclaredWorkload {
         *value = reduced;
         self.keeps_history.then_some(text)
     }
+}
+
+/// Returns the start of `pointer` that leads to a list, if it passes through one.
+fn find_list<'p>(value: &Value, pointer: &'p str) -> Option<&'p str> {
+    let mut parents = pointer.match_indices('/').map(|(end, _)| &pointer[..end]);
+    parents.find(|parent| value.pointer(parent).is_some_and(Value::is_array))
 }
 
 /// Returns the start of a result, which may have been reduced.

@@ -7,9 +7,10 @@
 use super::DeclaredWorkload;
 use super::call::Args;
 use crate::client::http::Response;
-use crate::config::{ACCOUNT, Capture, Declaration, Declarations, Session, expand, plain_text};
+use crate::config::{ACCOUNT, Capture, Declaration, Declarations, Session};
+use crate::config::{expand, percent_encode, plain_text};
 use serde_json::Value;
-use squall::sorted::VecMap;
+use squall::sorted::{VecMap, VecSet};
 use std::cell::RefMut;
 
 /// The step between the account numbers of one session. It exceeds the number of clients.
@@ -180,6 +181,22 @@ impl DeclaredWorkload {
                 missing.map_or(Ok(()), |(_, name)| Err(format!("`{name}` has not been captured")))
             }
         }
+    }
+
+    /// Remembers the values of a session that come from its login, so that output can hide them.
+    /// Any operation can renew such a value.
+    pub(super) fn record_login_values(&self, number: u32) {
+        let state = self.session(number);
+        let steps = self.codec.session.iter().flat_map(Session::steps);
+        let names = steps.flat_map(|step| self.declarations[step].capture.keys());
+        let values = names.filter_map(|name| state.values.get(name)).map(plain_text);
+        for value in values.chain(state.cookies.values().cloned()) {
+            self.login_values.borrow_mut().extend([percent_encode(&value), value]);
+        }
+    }
+
+    pub(crate) fn login_values(&self) -> VecSet<String> {
+        self.login_values.borrow().clone()
     }
 
     /// Advances a session if the call `id`, which has succeeded, is its current step.
