@@ -60,7 +60,18 @@ impl DeclaredWorkload {
         let body = result.map(|it| it.value.clone()).unwrap_or_default();
         let answer = result.and_then(|it| it.model.as_ref()).map(|it| json!(it));
         let (status, event) = (record.status, result.map(|_| record.event));
-        Reply { class, status, body, answer, location, request, args, event, ..Reply::default() }
+        Reply {
+            class,
+            status,
+            body,
+            answer,
+            location,
+            request,
+            args,
+            event,
+            retry_after: record.retry_after,
+            ..Reply::default()
+        }
     }
 }
 
