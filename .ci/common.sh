@@ -86,9 +86,10 @@ need_book_tools() {
 }
 
 # Tests a Go module with squall on the PATH, where a user's project would find it.
-# `go test` cannot see that squall changed, so its cache is off.
+# `go test` cannot see that squall changed, so its cache is off. On a busy host, an unoptimised
+# squall can exceed the default timeout of 10 minutes.
 go_tests() {
-  PATH=$binaries:$PATH go -C "$1" test -count=1 ./...
+  PATH=$binaries:$PATH go -C "$1" test -count=1 -timeout=30m ./...
 }
 
 # Runs a cargo subcommand for the gRPC service, which is outside the workspace.
