@@ -23,7 +23,8 @@ pub struct History {
     /// One experiment of each group of findings.
     pub(crate) findings: BTreeMap<String, Experiment>,
     pub(crate) surveys: BTreeMap<Identity, Survey>,
-    /// Whether every experiment has run with these programs.
+    /// Whether every experiment has run with these programs. All of them are then due again, with
+    /// the surveys, since a program may read files that the hash omits.
     pub(crate) is_complete: bool,
     /// Whether an experiment with these programs could have failed.
     pub(crate) has_compared: bool,
@@ -43,9 +44,6 @@ impl History {
             for identity in std::mem::take(&mut self.failed) {
                 self.tried.remove(&identity);
             }
-        } else if self.is_complete {
-            // The search starts again, since a program may read files that the hash omits.
-            self.surveys.clear();
         }
     }
 

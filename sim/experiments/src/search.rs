@@ -199,8 +199,10 @@ impl Search {
     fn add(&mut self, entries: Vec<Entry>) {
         for entry in entries {
             let (identity, kind) = (entry.identity(), entry.kind());
-            let is_due = if kind == survey::NAME {
-                !self.history.surveys.contains_key(&identity) && self.open_surveys.insert(identity)
+            let is_due = if self.history.surveys.contains_key(&identity) {
+                self.history.is_complete
+            } else if kind == survey::NAME {
+                self.open_surveys.insert(identity)
             } else if self.shard.is_some_and(|(index, count)| entry.share() % count != index) {
                 continue;
             } else {
@@ -293,7 +295,9 @@ impl Search {
         self.history.has_compared |= is_effective;
         if is_repetition {
             self.history.findings.retain(|_, finding| finding.identity() != identity);
-        } else if self.open_surveys.remove(&identity) {
+        } else if self.open_surveys.remove(&identity)
+            || self.history.surveys.remove(&identity).is_some()
+        {
             let survey = Survey::of_comparison(comparison);
             self.history.surveys.extend(survey.map(|survey| (identity, survey)));
             self.plan_surveyed();

@@ -60,7 +60,7 @@ pub(crate) fn warning_of_a_shard_has_a_repro_after_the_merge() {
     for index in [1, 2] {
         run_to_end(&project, &format!("{ignore} --shard {index}/2"), &format!("part-{index}"));
     }
-    let texts = ["no failure and 1 warning in 1 of 1 experiment", "workload/partial-effect"];
+    let texts = ["no failure and 1 warning in 8 of 8 experiments", "workload/partial-effect"];
     project.expect("merge part-1 part-2", 0, &texts);
     project.expect("verify squall-out/warnings", 1, &["STILL FAILS"]);
 }

@@ -121,6 +121,18 @@ fn later_searches_repeat_only_the_findings() {
 }
 
 #[test]
+fn search_after_a_complete_one_keeps_its_coverage_and_starts_again() {
+    let service = service();
+    let mut first = start(&service, Selection::default(), History::default());
+    let tried = run(&mut first, &service, 1, usize::MAX);
+    let mut second = start(&service, Selection::default(), first.history());
+    let (covered, total) = (second.covered(), first.covered().total().planned);
+    assert!(covered.is_surveyed && covered.operations.values().all(|own| own.works == Some(true)));
+    assert_eq!((covered.total().done, covered.total().planned), (total, total));
+    assert_eq!(to_set(&run(&mut second, &service, 1, usize::MAX)), to_set(&tried));
+}
+
+#[test]
 fn new_build_covers_nothing_and_begins_with_what_was_not_tried() {
     let mut service = Service::new(&[SELECT, SELECT, SELECT, INCREMENT], SHOW_COUNT);
     let mut search = start(&service, Selection::default(), History::default());

@@ -81,9 +81,12 @@ impl TestResult {
         };
         if self.has_remaining() {
             let total = self.coverage.total();
-            let left = format_count(total.planned.saturating_sub(total.done), "experiment");
-            let more = if self.coverage.is_surveyed { "" } else { " and some single requests" };
-            let problem = format!("{left}{more} had no turn; the same command continues with them");
+            let left = match (total.planned.saturating_sub(total.done), self.coverage.is_surveyed) {
+                (0, _) => "the experiments of some operations".to_string(),
+                (count, true) => format_count(count, "experiment"),
+                (count, false) => format!("at least {}", format_count(count, "experiment")),
+            };
+            let problem = format!("{left} had no turn; the same command continues with them");
             add(Waiver::RemainingExperiments, problem);
         }
         let failing = self.list_writes().filter(|(_, write)| write.works == Some(false));
