@@ -71,7 +71,7 @@ pub(crate) fn read_backs_wait_for_late_resources_and_rate_limits() {
         create.read_back = "read""#;
     let project = orders("waits-written", &format!("{ORDERS}{written}"));
     project.expect("run it.toml --seed 1 BUG=limited", 0, &["acknowledged writes"]);
-    project.expect("run it.toml --seed 1 BUG=limited,forgets", 1, &["`read` finds nothing"]);
+    project.expect("run it.toml --seed 1 BUG=limited,forgets", 1, &["found nothing"]);
 }
 
 pub(crate) fn rollout_is_blamed_only_for_what_its_controls_do_not_show() {
