@@ -27,6 +27,11 @@ pub(super) fn explain(error: &clap::Error, args: &[OsString]) -> Option<String> 
             let meant = find_meant_option(&argument, &words)?;
             Some(format!("unexpected argument '{argument}' found; {}", suggest(&meant)))
         }
+        ErrorKind::MissingRequiredArgument if words == ["test"] => Some(
+            "`squall test` needs a Compose project or a scenario; to run your existing tests, use \
+             `squall exec COMMAND`"
+                .to_string(),
+        ),
         _ => None,
     }
 }
@@ -38,11 +43,8 @@ fn suggest(meant: &str) -> String {
 fn advise_command(name: &str) -> String {
     let root = super::clap_command();
     let visible = root.get_subcommands().filter(|it| !it.is_hide_set());
-    match (name, closest_match(name, visible.map(clap::Command::get_name))) {
-        ("test", _) => "`squall run FILE` tests a scenario or a Compose project, and \
-                        `squall exec COMMAND` runs your existing tests"
-            .to_string(),
-        (_, Some(command)) => suggest(&format!("squall {command}")),
+    match closest_match(name, visible.map(clap::Command::get_name)) {
+        Some(command) => suggest(&format!("squall {command}")),
         _ if name.contains(['/', '.']) => suggest(&format!("squall run {}", shell_quote(name))),
         _ => "`squall --help` lists the commands".to_string(),
     }

@@ -15,7 +15,7 @@ fn entries_under<'a>(help: &'a str, heading: &str) -> Vec<&'a str> {
 #[test]
 fn everyday_commands_come_first() {
     let help = run_squall("--help").out;
-    assert_eq!(entries_under(&help, "Find failures")[..4], ["new", "run", "exec", "sweep"]);
+    assert_eq!(entries_under(&help, "Find failures")[..5], ["new", "test", "run", "exec", "sweep"]);
     assert_eq!(entries_under(&help, "Other commands"), ["doctor", "bench", "completions"]);
     assert!(help.contains("--program") && help.contains("--compose"), "{help}");
 }

@@ -74,9 +74,9 @@ fn unknown_name_suggests_closest_match() {
     assert_usage_error("list ofice", "squall: no protocol named `ofice`; did you mean `office`?");
     assert_usage_error(
         "man rn",
-        "squall: no command named `rn`; the commands are new, run, exec, shrink, explain, replay, \
-         inspect, pack, verify, sweep, merge, report, export, list, describe, check, maelstrom, \
-         doctor, bench, schema, completions, man, help",
+        "squall: no command named `rn`; the commands are new, test, run, exec, shrink, explain, \
+         replay, inspect, pack, verify, sweep, merge, report, export, list, describe, check, \
+         maelstrom, doctor, bench, schema, completions, man, help",
     );
     assert_usage_error(
         "lits",
