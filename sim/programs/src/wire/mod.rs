@@ -21,9 +21,11 @@ pub(crate) use squall_experiments::traffic::{Call, Payload, Response, Status};
 const PROTOCOLS: &[Protocol] =
     &[http2::PROTOCOL, postgres::PROTOCOL, resp::PROTOCOL, http1::PROTOCOL];
 
+/// Returns a decoder if a connection's first bytes, from this side, are in the protocol.
+type Detector = fn(Side, &[u8]) -> Option<Box<dyn Decoder>>;
+
 struct Protocol {
-    /// Returns a decoder if a connection's first bytes, from this side, are in the protocol.
-    detect: fn(Side, &[u8]) -> Option<Box<dyn Decoder>>,
+    detect: Detector,
     labelling: Labelling,
 }
 
