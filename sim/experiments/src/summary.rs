@@ -112,6 +112,8 @@ pub struct CoveredOperation {
     pub writes: bool,
     /// Whether the operation has succeeded on its own, or `None` if that is still to be seen.
     pub works: Option<bool>,
+    /// Whether the operation fails on its own, although it has succeeded among other requests.
+    pub fails_alone: bool,
     /// Whether some read shows the operation's effect.
     pub is_read_back: bool,
     pub experiments: BTreeMap<String, Count>,
@@ -164,6 +166,7 @@ impl Covered {
             let operation = self.operations.entry(name.clone()).or_default();
             operation.writes |= more.writes;
             operation.works = operation.works.max(more.works);
+            operation.fails_alone |= more.fails_alone;
             operation.is_read_back |= more.is_read_back;
             merge_counts(&mut operation.experiments, &more.experiments);
         }

@@ -33,10 +33,11 @@ pub(crate) fn test_repeats_its_findings_and_has_a_baseline() {
     let project = project("test", STOCK);
     let undecided = "undecided: no failure in 0 of at least 1 experiment and 0 seeds; 0 of 2";
     project.expect(&format!("{TEST} --for 1ns"), 4, &[undecided]);
-    project.expect(&format!("{TEST} --only /ordrs"), 2, &["no working operation"]);
+    project.expect(&format!("{TEST} --only /ordrs"), 2, &["did you mean `/orders`?"]);
     run_to_end(&project, "", "squall-out");
     let again = format!("{TEST} --for 1ns");
-    let output = project.expect(&again, 1, &["2 of 2 operations work", "has 9 in `/stock`"]);
+    let texts = ["2 of 2 operations work", "has 9 in `/stock`", "article/stock: order+order"];
+    let output = project.expect(&again, 1, &texts);
     let headline = read_result(&project, "squall-out")["headline"].take();
     let headline = headline.as_str().expect("the headline is a text");
     assert!(headline.starts_with("1 failure in ") && output.contains(headline), "{output}");

@@ -129,7 +129,7 @@ impl ApiTrial<'_> {
         let mut checked =
             self.join_working(|own| own.read_back.as_ref().is_some_and(|name| !name.is_empty()));
         if checked.is_empty() {
-            checked = "nothing, so lost writes go unnoticed".to_string();
+            checked = "nothing, so only experiments can notice lost writes".to_string();
         }
         let mut lines = vec![
             format!("{succeeded} of {} operations succeed without faults", self.endpoints.len()),

@@ -79,7 +79,7 @@ fn to_overview(test: &TestResult) -> TestOverview {
     for Notice { severity, message, .. } in &test.notices {
         overview.notices.push(format!("{}: {message}", severity.name()));
     }
-    overview.headings = ["operation", "works", "read back"].map(String::from).to_vec();
+    overview.headings = ["operation", "works", "seen by a read"].map(String::from).to_vec();
     overview.headings.extend(kinds.clone());
     for (name, operation) in &test.coverage.operations {
         let works = operation.works.map_or("not tried", |works| if works { "yes" } else { "no" });

@@ -83,10 +83,11 @@ impl ProgressReporter {
             parts.push(format!("{} s simulated/s", format_ratio(simulated, nanos)));
         }
         parts.push(format_count(progress.findings.count(), "group"));
-        parts.extend(
-            self.estimate_remaining_time(progress.runs, elapsed)
-                .map(|remaining| format!("{} left", format_approx_duration(remaining))),
-        );
+        if self.time_limit.is_some_and(|time_limit| time_limit <= elapsed) {
+            parts.push("finishing the runs in progress".to_string());
+        } else if let Some(remaining) = self.estimate_remaining_time(progress.runs, elapsed) {
+            parts.push(format!("{} left", format_approx_duration(remaining)));
+        }
         parts.join(", ")
     }
 

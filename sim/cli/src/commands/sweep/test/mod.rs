@@ -152,7 +152,8 @@ impl Test {
         let (state, mut result) = (dispatcher.state(), self.initial.clone());
         if let Some(search) = &state.search {
             result.coverage = search.covered();
-            result.excused = search.summary().excused;
+            let summary = search.summary();
+            (result.excused, result.failed) = (summary.excused, summary.failed);
         }
         self.inventory.complete(&mut result.coverage, seeds);
         result.seeds = state.seeds.as_ref().map_or(0, |seeds| seeds.history.count);

@@ -13,9 +13,13 @@ fn route(operation: &Declaration) -> &str {
     operation.line().split('?').next().unwrap_or_default()
 }
 
+fn path_of(operation: &Declaration) -> &str {
+    route(operation).rsplit(' ').next().unwrap_or_default()
+}
+
 /// Returns true if a value of `--only` is the operation's name, its path or a parent of that.
 fn is_selected(pattern: &str, name: &str, operation: &Declaration) -> bool {
-    let path = route(operation).rsplit(' ').next().unwrap_or_default();
+    let path = path_of(operation);
     let is_below = path
         .strip_prefix(pattern.trim_end_matches('/'))
         .is_some_and(|rest| pattern.starts_with('/') && (rest.is_empty() || rest.starts_with('/')));
@@ -34,7 +38,8 @@ pub(super) fn select(patterns: &[String], config: &Config) -> Result<Vec<String>
             }
         }
         if selected.len() == count {
-            let near = closest_match(pattern, config.operations.keys().map(String::as_str));
+            let names = config.operations.keys().map(String::as_str);
+            let near = closest_match(pattern, names.chain(config.operations.values().map(path_of)));
             let hint = near.map(|name| format!("; did you mean `{name}`?")).unwrap_or_default();
             return Err(CliError::Usage(format!(
                 "--only {pattern}: no working operation has this name or path{hint}"
@@ -82,7 +87,7 @@ impl Inventory {
                 || is_step && is_logged_in
                 || succeeded.iter().any(|own| own == key)
             {
-                operation.works.get_or_insert(true);
+                operation.fails_alone = !*operation.works.get_or_insert(true);
             }
         }
         for name in self.derivation.described.iter().filter(|name| is_selected(name)) {

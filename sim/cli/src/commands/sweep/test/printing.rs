@@ -64,6 +64,7 @@ impl TestResult {
         }
         lines.extend(format_row("tried", &tried, paint));
         lines.extend(format_notes("excused", &self.excused, paint));
+        lines.extend(format_notes("failed", &self.failed, paint));
         let masked =
             summary.lanes.iter().flat_map(|own| own.tally.observations().rows.masked_fields);
         let mut masked = Vec::from_iter(masked);

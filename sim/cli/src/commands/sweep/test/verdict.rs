@@ -16,6 +16,8 @@ pub(super) const COVERAGE_CODES: [Waiver; 3] =
     [Waiver::RemainingExperiments, Waiver::FailingWrites, Waiver::NothingReadBack];
 /// How many operations a notice names.
 const NAMES_MAX: usize = 8;
+const FAILS_ALONE: &str = "succeeded among other requests, but not in experiments, which send only \
+                           the operations that the arguments come from";
 
 fn reason_of(finding: &Finding) -> &str {
     finding.signature.rsplit('/').next().unwrap_or_default()
@@ -53,8 +55,8 @@ impl TestResult {
         if self.is_trial_unfinished {
             Some(notice(Severity::Undecided, "the time ended during the API trial; raise --for"))
         } else if self.has_only_failing_writes() {
-            let message = "no write has succeeded; to log in or to set arguments, see `squall \
-                           help guide api`";
+            let message = "no write succeeds on its own; to log in or to set arguments, see \
+                           `squall help guide api`";
             Some(notice(Severity::Vacuous, message))
         } else if has_compared {
             None
@@ -89,15 +91,19 @@ impl TestResult {
             let problem = format!("{left} had no turn; the same command continues with them");
             add(Waiver::RemainingExperiments, problem);
         }
-        let failing = self.list_writes().filter(|(_, write)| write.works == Some(false));
-        let mut names = Vec::from_iter(failing.map(|(name, _)| name.clone()));
-        let count = format_count(names.len() as u64, "write");
-        if names.len() > NAMES_MAX {
-            let more = names.drain(NAMES_MAX..).count();
-            names.push(format!("and {more} more"));
-        }
-        if !names.is_empty() {
-            add(Waiver::FailingWrites, format!("{count} never succeeded: {}", names.join(", ")));
+        for (fails_alone, problem) in [(false, "never succeeded"), (true, FAILS_ALONE)] {
+            let failing = self.list_writes().filter(|(_, write)| {
+                write.works == Some(false) && write.fails_alone == fails_alone
+            });
+            let mut names = Vec::from_iter(failing.map(|(name, _)| name.clone()));
+            let count = format_count(names.len() as u64, "write");
+            if names.len() > NAMES_MAX {
+                let more = names.drain(NAMES_MAX..).count();
+                names.push(format!("and {more} more"));
+            }
+            if !names.is_empty() {
+                add(Waiver::FailingWrites, format!("{count} {problem}: {}", names.join(", ")));
+            }
         }
         if self.list_writes().any(|(_, write)| write.works == Some(true))
             && (self.coverage.is_surveyed || !self.has_experiments)
@@ -230,8 +236,37 @@ impl TestResult {
                 None => self.warnings.push(warning.clone()),
             }
         }
+        for (field, operations) in &other.failed {
+            self.failed.entry(field.clone()).or_default().extend(operations.iter().cloned());
+        }
         for (excuse, operations) in &other.excused {
             self.excused.entry(excuse.clone()).or_default().extend(operations.iter().cloned());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::operations::Inventory;
+    use super::*;
+    use squall_explore::Tally;
+
+    #[test]
+    fn write_that_succeeded_in_the_trial_is_not_said_never_to_succeed() {
+        let (mut inventory, mut result) = (Inventory::default(), TestResult::default());
+        for (name, derived) in [("add", true), ("edit", false)] {
+            let declaration = serde_json::json!({ "http": "POST /items", "derived": derived });
+            let declaration = serde_json::from_value(declaration).unwrap();
+            inventory.config.operations.insert(name.to_string(), declaration);
+            let failed = CoveredOperation { works: Some(false), ..CoveredOperation::default() };
+            result.coverage.operations.insert(name.to_string(), failed);
+        }
+        inventory.complete(&mut result.coverage, &Tally::default());
+        let notices = result.list_coverage_notices();
+        let expected = ["never succeeded: edit".to_string(), format!("{FAILS_ALONE}: add")];
+        assert_eq!(
+            Vec::from_iter(notices.into_iter().map(|notice| notice.message)),
+            expected.map(|problem| format!("failing-writes: 1 write {problem}"))
+        );
     }
 }
