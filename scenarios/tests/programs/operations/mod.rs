@@ -69,7 +69,7 @@ impl Project {
     /// Runs squall, checks its exit code and output, and returns the output. `BUG=` plants a bug.
     #[track_caller]
     fn expect(&self, arguments: &str, code: i32, texts: &[&str]) -> String {
-        let arguments = arguments.replace("BUG=", "--set config.programs.shop.environment.BUG=");
+        let arguments = arguments.replace(" BUG=", " --set config.programs.shop.environment.BUG=");
         let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
         let ran = command
             .args(arguments.split(' '))
