@@ -13,7 +13,7 @@ const HIDDEN: &str = "(hidden)";
 const PART_LENGTH: usize = 12;
 /// A shorter value is hidden only as a whole word, and only if it is no number.
 const DISTINCT_LENGTH: usize = 8;
-/// A shorter value cannot be told from other text.
+/// A shorter value cannot be distinguished from other text.
 const WORD_LENGTH_MIN: usize = 4;
 
 /// The values to hide.

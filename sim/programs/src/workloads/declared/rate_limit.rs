@@ -8,7 +8,7 @@ const PAUSE_MIN: Span = Span::secs(1);
 /// How long one request waits in all. This outlasts the common window of 15 minutes.
 const WAIT_MAX: Span = Span::secs(20 * 60);
 
-/// When the current request was first told to wait.
+/// When the current request first got a 429.
 #[derive(Default)]
 pub(super) struct Backoff(Option<Time>);
 
