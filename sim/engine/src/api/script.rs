@@ -20,5 +20,9 @@ pub trait ScriptContext<O> {
     fn wake(&mut self, node: NodeId);
     /// Kills a node, which stays down until [`ScriptContext::restart`].
     fn kill(&mut self, node: NodeId);
+    /// Pauses a node until [`ScriptContext::restart`]. Its network stack keeps running.
+    fn pause(&mut self, _: NodeId) {
+        unreachable!("only the engine runs scripts")
+    }
     fn restart(&mut self, node: NodeId);
 }

@@ -239,8 +239,8 @@ warning_codes! {
     /// Writes of a derived operation cannot be read back even without faults, so faults that lose
     /// them go unnoticed. If the data is meant to be volatile, set `read_back = ""`.
     VolatileWrites = "volatile-writes", Warning;
-    /// After a fault, an experiment found part of the effect of an unacknowledged request, or a
-    /// change to another resource. If `checks.deny` names this code, that violates `workload`.
+    /// After a fault, the data equals that of no sequential run, but no other rule applies. For
+    /// example, a job has failed. If `checks.deny` names this code, that violates `workload`.
     PartialEffect = "partial-effect", Warning;
     /// In an experiment, a request had an effect although it was rejected. If `checks.deny` names
     /// this code, that violates `workload`.
@@ -258,6 +258,18 @@ warning_codes! {
     /// Concurrent requests left the same data as a sequential run, in which one of them gets a
     /// server error. If `checks.deny` names this code, that violates `workload`.
     SequentialError = "sequential-error", Warning;
+    /// After an experiment, the rows of a database differ from those of every sequential run, but
+    /// no read shows it. If `checks.deny` names this code, that violates `workload`.
+    RowsDiffer = "rows-differ", Warning;
+    /// A request got a 5xx or no response, or a read got a 404, only among concurrent requests. If
+    /// `checks.deny` names this code, that violates `workload`.
+    ConcurrentError = "concurrent-error", Warning;
+    /// After a fault, another service accepted fewer HTTP calls on a route than without the fault.
+    /// If `checks.deny` names this code, that violates `workload`.
+    MissingCalls = "missing-calls", Warning;
+    /// After a fault, a service recovered, but later than `checks.recovers_within`. If
+    /// `checks.deny` names this code, that violates `workload`.
+    SlowRecovery = "slow-recovery", Warning;
 }
 
 impl Waiver {

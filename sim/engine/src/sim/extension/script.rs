@@ -70,6 +70,13 @@ impl<P: Protocol, D: Decider, H: Host<P>> ScriptContext<OperationOf<P>>
         (self.observe)(self.sim);
     }
 
+    fn pause(&mut self, node: NodeId) {
+        let cause = self.sim.core.last_event;
+        System::pause(self.sim, node, cause);
+        System::hold(self.sim, node, SCRIPT_FAULT);
+        (self.observe)(self.sim);
+    }
+
     fn restart(&mut self, node: NodeId) {
         System::release(self.sim, node, SCRIPT_FAULT, EventId::BEGINNING);
         (self.observe)(self.sim);

@@ -76,6 +76,9 @@ pub struct Comparison {
     /// The code of the warning that the differences cause, if they are no violation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+    /// Facts about the programs that are no findings, such as a database that cannot be read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// Why the experiment has tested nothing.
     pub vacuous: Option<String>,
     /// What the search needs to know about a request that was sent alone.
