@@ -34,6 +34,7 @@ mod search;
 mod summary;
 mod survey;
 mod system;
+mod tables;
 #[cfg(test)]
 mod tests;
 pub mod traffic;
@@ -54,6 +55,7 @@ pub use script::{Task, run_script};
 pub use search::{Lack, Next, Search, Selection, Ticket};
 pub use summary::{Count, Covered, CoveredOperation, Summary};
 pub use system::{Action, Call, CallRecord, Client, NO_SESSION, Step, System, Watch};
+pub use tables::{Row, Table, Tables};
 pub use trial::{Class, Reply, Trial};
 pub use variants::vary;
 pub use verdict::{Failure, Reason, Verdict};

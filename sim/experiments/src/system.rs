@@ -1,9 +1,10 @@
 //! The interface between this crate and the running programs.
 
-use crate::{Point, Reply};
+use crate::{Point, Reply, Tables};
 use serde_json::{Map, Value};
 use squall_config::programs::{Argument, Config, Declaration};
 use squall_engine::ids::Time;
+use std::collections::BTreeSet;
 
 /// The session of a call that sends no credentials. Other sessions are numbered from 1.
 pub const NO_SESSION: u32 = 0;
@@ -41,6 +42,11 @@ pub trait System: Client {
     fn apply(&mut self, action: Action<'_>);
     /// Stops recording, and returns the steps.
     fn take_steps(&mut self) -> Vec<Step>;
+
+    /// Reads the tables of the programs' databases, or `only` those with the given names.
+    fn read_tables(&mut self, _only: Option<&BTreeSet<String>>) -> Tables {
+        Tables::default()
+    }
 }
 
 /// What a script does once a request has reached the watched point.
@@ -112,4 +118,6 @@ pub struct Step {
     pub call: Option<crate::traffic::Call>,
     /// The response to `call`, as far as it was sent while the steps were recorded.
     pub response: Option<crate::traffic::Response>,
+    /// Whether the step is a send on a connection that uses TLS.
+    pub is_encrypted: bool,
 }

@@ -59,6 +59,8 @@ pub struct Response {
     pub body: Payload,
     /// Whether the server has marked the end of the response.
     pub is_complete: bool,
+    /// Whether an SQL server says that a transaction is open after this response.
+    pub is_in_transaction: bool,
 }
 
 /// The result of a call. The error variants hold a description of the error.
