@@ -6,35 +6,61 @@ use std::borrow::Cow;
 /// A request of HTTP or gRPC, an SQL statement, or a Redis command.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Call {
-    /// The wire protocol, such as `http1`, `http2`, `grpc`, `postgres` or `redis`.
+    /// The wire protocol, such as `http1`, `http2`, `grpc`, `postgres`, `mysql` or `redis`.
     pub protocol: Cow<'static, str>,
     /// An HTTP method, `gRPC`, or in upper case the first keyword of a statement or a command.
+    ///
+    /// SQL clients also log in (`STARTUP`) and only prepare a statement (`PREPARE`). MySQL has
+    /// further commands without a statement, such as `PING` and `CLOSE`.
     pub verb: String,
     /// The request target of HTTP, or the path of a gRPC method. Empty for SQL and Redis.
     pub target: String,
     /// The SQL text as the client has written it, up to 16 MiB. Empty for other protocols.
     pub statement: String,
     /// The parameters of `statement`, or the words after a command's name. `None` is SQL's `NULL`.
+    /// Binary parameters of known types are converted to text. `STARTUP` has the user and the
+    /// database, which is empty if the client has selected none.
     pub arguments: Vec<Option<Payload>>,
     /// The body of HTTP or gRPC, without chunk framing. It is not decompressed.
     pub body: Payload,
     /// The calls that were pipelined ahead of this one, oldest first, such as the commands before
-    /// an `EXEC`. Their own `preceding` is empty.
+    /// an `EXEC`. Their own `preceding` is empty. A very long pipeline has only its first calls.
     pub preceding: Vec<Call>,
 }
 
 impl Call {
+    /// How many `arguments` are kept.
+    pub const MAX_ARGUMENTS: usize = 1024;
+    /// How many `preceding` calls are kept.
+    pub const MAX_PRECEDING: usize = 256;
+    /// The limit on the [`Call::size`] of all `preceding` calls.
+    const MAX_PRECEDING_BYTES: usize = 16 << 20;
+
     #[must_use]
     pub fn new(protocol: &'static str, verb: String, target: String) -> Call {
         Call { protocol: protocol.into(), verb, target, ..Call::default() }
     }
 
-    /// Puts `earlier`, and the calls that precede it, at the start of `preceding`.
+    /// Puts `earlier`, and the calls before it, at the start of `preceding`, up to its limits.
     pub fn pipeline_after(&mut self, mut earlier: Call) {
         let mut calls = std::mem::take(&mut earlier.preceding);
-        calls.push(earlier);
-        calls.append(&mut self.preceding);
+        for call in std::iter::once(earlier).chain(self.preceding.drain(..)) {
+            let size = || call.size() + calls.iter().map(Call::size).sum::<usize>();
+            if calls.len() < Call::MAX_PRECEDING && size() <= Call::MAX_PRECEDING_BYTES {
+                calls.push(call);
+            }
+        }
         self.preceding = calls;
+    }
+
+    /// Estimates the memory that the call and the preceding ones take, in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        let texts = self.verb.len() + self.target.len() + self.statement.len();
+        let values: usize = self.arguments.iter().flatten().map(|value| value.bytes.len()).sum();
+        let arguments = values + size_of_val(&self.arguments[..]);
+        let preceding: usize = self.preceding.iter().map(Call::size).sum();
+        size_of::<Call>() + texts + arguments + self.body.bytes.len() + preceding
     }
 
     /// Returns the verb and any target, such as `GET /orders/7` or `UPDATE`.
@@ -53,11 +79,12 @@ impl Call {
 pub struct Response {
     pub status: Status,
     /// The protocol's own result: the number of an HTTP or gRPC status, an SQLSTATE, the latest
-    /// command tag such as `UPDATE 1`, or the error code of Redis. Empty if there is none.
+    /// command tag such as `UPDATE 1`, or the error code of Redis. Empty if there is none. For
+    /// MySQL, the tag is `OK` with the affected rows, or `ROWS` with the size of a result set.
     pub code: String,
-    /// The body of HTTP or gRPC, the contents of PostgreSQL's `DataRow` messages, or a RESP reply.
+    /// The body of HTTP or gRPC, the encoded rows of an SQL result, or a RESP reply.
     pub body: Payload,
-    /// Whether the server has marked the end of the response.
+    /// Whether the server has marked the end of the response, or the call needs none.
     pub is_complete: bool,
     /// Whether an SQL server says that a transaction is open after this response.
     pub is_in_transaction: bool,

@@ -24,8 +24,8 @@ pub(crate) struct Rules {
 }
 
 impl Rules {
-    /// The revision of new plans.
-    pub(crate) const REVISION: u32 = 2;
+    /// The revision of new plans. Revision 3 decodes MySQL: see `wire::Protocol::revision`.
+    pub(crate) const REVISION: u32 = 3;
 
     /// Returns true for a plan of release 0.1.6 or later. Its calls have distinct texts and decode
     /// `Location`, its read-backs and tries wait for rate limits and late resources, and its

@@ -1,6 +1,6 @@
 //! Records the downstream calls and file operations of an experiment's requests, and holds one.
 
-use super::recorder::{Flow, Recorder};
+use super::recorder::{Flow, Login, Recorder};
 use crate::config::kind_of;
 use crate::server::Message;
 use squall::engine::scenario::Roster;
@@ -46,8 +46,13 @@ pub(crate) struct Interceptor {
 
 impl Interceptor {
     /// Gives steps their calls and responses. Call this before the nodes boot.
-    pub(crate) fn record_calls(&mut self) {
-        self.recorder = Some(Recorder::default());
+    pub(crate) fn record_calls(&mut self, revision: u32) {
+        self.recorder = Some(Recorder::new(revision));
+    }
+
+    /// See [`Recorder::logins`].
+    pub(crate) fn logins(&self) -> &[Login] {
+        self.recorder.as_ref().map_or(&[], Recorder::logins)
     }
 
     /// Decodes the packets that a node sends before time 0, since their connections may stay open.
@@ -280,7 +285,7 @@ mod tests {
                 serde_json::from_value(json!({ "nodes": { "app": 1, "db": 1 } })).unwrap();
             let roster = Roster::new(&cluster, &[]);
             let mut link = Link { interceptor: Interceptor::default(), roster, sent: [0; 2] };
-            link.interceptor.record_calls();
+            link.interceptor.record_calls(crate::base::Rules::REVISION);
             let syn = link.segment(Side::Client, "Syn", b"");
             link.interceptor.on_prelude_packets(NodeId::node(0), &[syn]);
             for &(side, bytes) in handshake {

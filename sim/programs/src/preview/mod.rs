@@ -8,7 +8,7 @@ pub(crate) use crate::wire::payload::describe;
 pub(crate) use squall::log_line::without_timestamp;
 #[cfg(test)]
 pub(crate) use streams::label_segments;
-pub(crate) use streams::{Labels, Streams};
+pub(crate) use streams::{Labels, MAX_LABEL_CHARS, Streams};
 
 use crate::base::text::MAX_CHARS;
 use crate::wire::http1;

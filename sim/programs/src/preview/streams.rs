@@ -25,7 +25,7 @@ const MAX_RECENT_LABELS: usize = 64;
 /// How many frames of a segment are described.
 const MAX_FRAMES: usize = 16;
 /// The maximum length of a label, in characters.
-const MAX_LABEL_CHARS: usize = 240;
+pub(crate) const MAX_LABEL_CHARS: usize = 240;
 
 /// The description of a segment.
 #[derive(Clone)]
@@ -45,8 +45,8 @@ impl Labels {
     /// Describes the payload of the message's packet at `index`.
     pub(crate) fn describe(&self, index: usize, packet: &Packet) -> String {
         match self.0.iter().find(|(labelled, _)| *labelled == index) {
-            // Use a decoded HTTP/1 body only in output for people. The other, plain form must stay
-            // stable, because baselines store a hash of its first word.
+            // Use an HTTP/1 body or a MySQL statement only in output for people. The plain form
+            // must stay stable, because baselines store a hash of its first word.
             Some((_, label)) if label.is_framed || is_for_people() => label.text.to_string(),
             _ => super::describe(packet.payload()),
         }
@@ -121,6 +121,7 @@ impl Streams {
             self.sent.clear();
         }
         let label = self.bodies.label(ends, sequence, payload);
+        let label = label.or_else(|| Preview::for_people(payload));
         let (sent, end) = (self.sent.entry(ends).or_default(), sequence + payload.len() as u64);
         if *sent < end {
             *sent = end;

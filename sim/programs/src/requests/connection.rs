@@ -131,8 +131,9 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(opened: Time) -> Connection {
-        Connection { opened, ..Connection::default() }
+    pub(super) fn new(opened: Time, revision: u32) -> Connection {
+        let decoder = ConnectionDecoder::Unknown { revision };
+        Connection { opened, decoder, ..Connection::default() }
     }
 
     pub(super) fn feed(&mut self, side: Side, bytes: &[u8], now: Time) {
@@ -176,7 +177,8 @@ impl Connection {
                 return transcript::append(text, more);
             }
             Event::Description(_) | Event::Code(..) | Event::Body(..) => return,
-            Event::Call { .. } | Event::Upgrade => return,
+            Event::Call { .. } | Event::Notification(_) => return,
+            Event::Upgrade | Event::Tls | Event::InTransaction => return,
             Event::Cancel(_) => None,
             Event::Upload(stream) => pending.rfind(|request| request.stream == *stream),
             Event::Status(stream, _) | Event::Data(stream) | Event::End(stream) => {
@@ -228,6 +230,8 @@ impl Connection {
                 self.ended.extend(self.pending.remove(index));
             }
             Event::Description(_) | Event::Code(..) | Event::Body(..) => {}
+            // A notification is no request: without a response, it shows nothing about the server.
+            Event::Notification(_) | Event::Tls | Event::InTransaction => {}
             Event::Upgrade => {
                 self.decoder = ConnectionDecoder::Upgraded;
                 self.ended.extend(self.pending.drain(..));

@@ -59,7 +59,7 @@ impl Requests {
         if let TapEvent::Opened { job, client, server } = *event
             && let Some(peers) = self.identify(run, key.0, job, (client, server))
         {
-            self.connections.insert(key, (peers, Connection::new(now)));
+            self.connections.insert(key, (peers, Connection::new(now, run.rules.revision)));
             if let Ok(owner) = peers.server
                 && !server.ip().is_loopback()
                 && run.addresses.borrow().current(owner) != *server.ip()

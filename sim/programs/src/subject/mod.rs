@@ -467,7 +467,7 @@ fn start_run<P: ProgramProtocol>(
     let mut run = Run::start(&plan, &programs, tracing, cores, P::STDOUT, &options.handles)?;
     run.task = comparison::create_task(&plan, &programs, experiment, replica_fields);
     if run.is_experiment() {
-        run.interceptor.get_mut().record_calls();
+        run.interceptor.get_mut().record_calls(run.rules.revision);
     }
     let run = Rc::new(run);
     run.interleaving().script = delay_script;

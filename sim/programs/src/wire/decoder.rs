@@ -3,6 +3,10 @@
 use super::{Call, Status};
 use crate::base::text::shorten;
 
+/// How many bytes of prepared statements one [`Output`] copies whole. A few bytes of input suffice
+/// to execute a long statement again.
+const MAX_COPIED_BYTES: usize = 32 << 20;
+
 /// Decodes both directions of one connection.
 pub(crate) trait Decoder {
     /// Decodes the next bytes of one side, which may end anywhere in a message. No input may cause
@@ -37,8 +41,15 @@ pub(crate) enum Detail {
     Routes,
     /// Routes, and [`Event::Description`].
     Descriptions,
-    /// Routes, all other fields of calls, [`Event::Code`] and [`Event::Body`].
+    /// Routes, all other fields of calls, and the events `Code`, `Body` and `InTransaction`.
     Contents,
+}
+
+impl Detail {
+    /// Returns how many bytes at the start of a frame or a packet are decoded.
+    pub(super) fn max_frame_bytes(self) -> usize {
+        if self == Detail::Contents { 16 << 20 } else { 32 << 10 }
+    }
 }
 
 /// An event in the life of a call. The `u32` is its HTTP/2 stream, or 0 in a protocol whose
@@ -47,6 +58,8 @@ pub(crate) enum Detail {
 pub(crate) enum Event {
     /// A call begins, and its body may follow. For an HTTP/1 `GET`, `get` holds its bytes.
     Call { stream: u32, call: Box<Call>, get: Option<Vec<u8>> },
+    /// A whole call to which the server does not respond.
+    Notification(Box<Call>),
     /// The client has sent a part of the call's body.
     Upload(u32),
     /// The status of the response. A response without this event has succeeded.
@@ -59,6 +72,10 @@ pub(crate) enum Event {
     Cancel(u32),
     /// The connection has changed to a protocol without calls.
     Upgrade,
+    /// The rest of the connection uses TLS.
+    Tls,
+    /// An SQL transaction is open after the response that ends next.
+    InTransaction,
     /// A preview of the bytes from which the next event was decoded.
     Description(Description),
     /// The value of [`super::Response::code`].
@@ -84,11 +101,12 @@ pub(crate) enum Description {
 pub(crate) struct Output {
     pub(super) detail: Detail,
     pub(crate) events: Vec<Event>,
+    copied_bytes: usize,
 }
 
 impl Output {
     pub(crate) fn new(detail: Detail) -> Output {
-        Output { detail, events: Vec::new() }
+        Output { detail, events: Vec::new(), copied_bytes: 0 }
     }
 
     pub(super) fn push(&mut self, event: Event) {
@@ -110,6 +128,20 @@ impl Output {
         if self.detail == Detail::Contents {
             self.push(Event::Code(stream, code()));
         }
+    }
+
+    pub(super) fn end_sql_response(&mut self, is_in_transaction: bool) {
+        if is_in_transaction && self.detail == Detail::Contents {
+            self.push(Event::InTransaction);
+        }
+        self.push(Event::End(0));
+    }
+
+    /// Copies a prepared statement for a call, or only its start after [`MAX_COPIED_BYTES`].
+    pub(super) fn copy_statement(&mut self, text: &str) -> String {
+        self.copied_bytes += text.len();
+        let limit = if self.copied_bytes > MAX_COPIED_BYTES { 256 } else { text.len() };
+        text[..text.floor_char_boundary(limit)].to_string()
     }
 
     pub(super) fn body(&mut self, stream: u32, bytes: &[u8]) {

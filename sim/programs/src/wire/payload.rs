@@ -28,6 +28,15 @@ impl Preview {
         }
     }
 
+    /// Describes a segment of a protocol that has [`Labelling::SegmentForPeople`].
+    pub(crate) fn for_people(bytes: &[u8]) -> Option<Preview> {
+        let text = PROTOCOLS.iter().find_map(|protocol| match protocol.labelling {
+            Labelling::SegmentForPeople(describe) => describe(bytes),
+            Labelling::Decoder | Labelling::Segment(_) => None,
+        });
+        text.map(|text| Preview::readable(&text))
+    }
+
     pub(crate) fn of_fragment(bytes: &[u8]) -> Preview {
         Preview::opaque(&format!("{} bytes of a longer message", bytes.len()))
     }
@@ -42,7 +51,7 @@ pub(crate) fn describe(bytes: &[u8]) -> String {
 pub(crate) fn describe_readable(bytes: &[u8]) -> Option<String> {
     let in_protocol = PROTOCOLS.iter().find_map(|protocol| match protocol.labelling {
         Labelling::Segment(describe) => describe(bytes),
-        Labelling::Decoder => None,
+        Labelling::Decoder | Labelling::SegmentForPeople(_) => None,
     });
     let text = in_protocol.or_else(|| http1::describe_gzip(bytes)).or_else(|| describe_text(bytes));
     text.map(|text| shorten(&text))

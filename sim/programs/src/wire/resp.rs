@@ -8,7 +8,7 @@ use crate::base::text::shorten;
 use serde_json::Value;
 
 pub(super) const PROTOCOL: Protocol =
-    Protocol { detect, labelling: Labelling::Segment(describe_segment) };
+    Protocol { detect, labelling: Labelling::Segment(describe_segment), revision: 0 };
 
 /// How many bytes of a line are kept. Without [`Detail::Contents`], this also limits a string.
 const MAX_KEPT: usize = 200;
@@ -159,13 +159,14 @@ impl ValueReader {
             Header::Bulk(-1) | Header::Array(-1) => {}
             Header::Bulk(length) | Header::OtherBulk(length) => {
                 self.remaining_bytes = to_size(length)? + 2;
-                // The last string stands for all that are not shown.
-                if keeps_strings || self.strings.len() <= MAX_SHOWN {
+                // The last string stands for all that are not kept.
+                let max_kept = if keeps_strings { 1 + Call::MAX_ARGUMENTS } else { MAX_SHOWN };
+                if self.strings.len() <= max_kept {
                     self.strings.push(Payload::default());
                 }
             }
             Header::Array(count) | Header::OtherAggregate(count) => {
-                self.remaining_elements += to_size(count)?;
+                self.remaining_elements = self.remaining_elements.checked_add(to_size(count)?)?;
             }
         }
         self.first_line.get_or_insert(line);
@@ -204,7 +205,8 @@ impl ValueReader {
             || matches!(&*call.verb, "MONITOR" | "SYNC" | "PSYNC")
             || call.verb == "CLIENT" && word(1) == "REPLY";
         if out.detail == Detail::Contents {
-            call.arguments = self.strings.into_iter().skip(1).map(Some).collect();
+            let arguments = self.strings.into_iter().skip(1).take(Call::MAX_ARGUMENTS);
+            call.arguments = arguments.map(Some).collect();
         }
         out.call(0, call);
         if is_upgrade {

@@ -17,7 +17,8 @@ use super::{
 use crate::base::text::shorten;
 use std::collections::VecDeque;
 
-pub(super) const PROTOCOL: Protocol = Protocol { detect, labelling: Labelling::Segment(describe) };
+pub(super) const PROTOCOL: Protocol =
+    Protocol { detect, labelling: Labelling::Segment(describe), revision: 0 };
 
 fn detect(side: Side, first: &[u8]) -> Option<Box<dyn Decoder>> {
     if side != Side::Client || !first.first()?.is_ascii_uppercase() {

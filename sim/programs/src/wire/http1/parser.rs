@@ -96,6 +96,12 @@ impl Parser {
                 }
                 State::Head => {
                     self.read_line(input)?;
+                    if matches!(self.buffer[..], [b'\n'] | [b'\r', b'\n']) {
+                        // Empty lines may precede a message. Parsing them again for each further
+                        // one would take quadratic time.
+                        self.buffer.clear();
+                        continue;
+                    }
                     let is_blank =
                         self.buffer.ends_with(b"\n\r\n") || self.buffer.ends_with(b"\n\n");
                     if (is_blank || input.is_empty())

@@ -14,10 +14,16 @@ use frame::{
 };
 
 pub(super) const PROTOCOL: Protocol =
-    Protocol { detect: frames::detect::<Http2>, labelling: Labelling::Decoder };
+    Protocol { detect: frames::detect::<Http2>, labelling: Labelling::Decoder, revision: 0 };
 
 /// The limit for a header block, and for the HPACK table, in bytes.
 const MAX_HEADER_BYTES: usize = 1 << 20;
+/// The header fields that are read. One byte of a block can repeat a whole field, so keeping all
+/// fields could exhaust memory.
+const KEPT_FIELDS: [&str; 6] =
+    [":method", ":path", ":status", "content-type", "grpc-message", "grpc-status"];
+/// How many bytes of a field's value are kept.
+const MAX_VALUE_BYTES: usize = 4 << 10;
 
 /// The names of gRPC's status codes, in order from 0.
 pub(crate) const GRPC_STATUSES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED \
@@ -42,18 +48,34 @@ struct Http2 {
     is_client: bool,
 }
 
-/// The fields of a header block, as names and values.
-struct Headers(Vec<(Vec<u8>, Vec<u8>)>);
+struct Headers {
+    /// The name and the first value of each of the [`KEPT_FIELDS`] in a header block.
+    fields: Vec<(&'static str, String)>,
+}
 
 impl Headers {
+    fn decode(hpack: &mut loona_hpack::Decoder<'_>, block: &[u8]) -> Option<Headers> {
+        let mut fields: Vec<(&str, String)> = Vec::new();
+        let result = hpack.decode_with_cb(block, |name, value| {
+            if let Some(name) = KEPT_FIELDS.into_iter().find(|kept| kept.as_bytes() == &*name)
+                && fields.iter().all(|(other, _)| *other != name)
+            {
+                let value = &value[..value.len().min(MAX_VALUE_BYTES)];
+                fields.push((name, String::from_utf8_lossy(value).into_owned()));
+            }
+        });
+        result.is_ok().then_some(Headers { fields })
+    }
+
     fn get(&self, name: &str) -> Option<String> {
-        let Headers(fields) = self;
-        let (_, value) = fields.iter().find(|(other, _)| other == name.as_bytes())?;
-        Some(String::from_utf8_lossy(value).into_owned())
+        debug_assert!(KEPT_FIELDS.contains(&name), "{name} is not kept");
+        self.fields.iter().find(|(other, _)| *other == name).map(|(_, value)| value.clone())
     }
 }
 
 impl FrameDecoder for Http2 {
+    type Session = ();
+
     /// Recognises a client's preface and a server's initial `SETTINGS` frame.
     fn detect(first: &[u8]) -> Option<Http2> {
         let expects_preface = first.starts_with(PREFACE);
@@ -75,7 +97,7 @@ impl FrameDecoder for Http2 {
         if self.expects_preface { Some(PREFACE.len()) } else { Frame::size(bytes) }
     }
 
-    fn decode(&mut self, bytes: &[u8], out: &mut Output) {
+    fn decode(&mut self, bytes: &[u8], _: &mut (), out: &mut Output) {
         if std::mem::take(&mut self.expects_preface) {
             return out.describe(|| Description::Control("HTTP/2 preface"));
         }
@@ -114,8 +136,9 @@ impl Http2 {
             return out.describe(|| Description::Control("HTTP/2 HEADERS"));
         }
         let block = std::mem::take(&mut self.block);
-        if let Some(fields) = self.hpack.as_mut().and_then(|hpack| hpack.decode(&block).ok()) {
-            self.decode_headers(frame.stream, &Headers(fields), out);
+        if let Some(headers) = self.hpack.as_mut().and_then(|hpack| Headers::decode(hpack, &block))
+        {
+            self.decode_headers(frame.stream, &headers, out);
         } else {
             self.hpack = None;
             out.describe(|| describe_on_stream("undecodable headers", frame.stream));
@@ -271,6 +294,17 @@ mod tests {
             label_segments(&[&settings, &trailers, &frame(HEADERS, 1, b"\xff"), &trailers]);
         assert_eq!(labels[1], "gRPC UNAVAILABLE a%b (stream 1)");
         assert_eq!(labels[3], "undecodable headers (stream 1)");
+    }
+
+    #[test]
+    fn repeated_field_is_kept_once() {
+        // A `:path` of 16,511 bytes enters the dynamic table, and is then repeated.
+        let mut block = [b"\x44\x7f\x80\x80\x01".as_slice(), &[b'/'; 16_511]].concat();
+        block.extend([0xbe; 1000]);
+        let mut hpack = loona_hpack::Decoder::new();
+        hpack.set_max_table_size(MAX_HEADER_BYTES);
+        let headers = Headers::decode(&mut hpack, &block).unwrap();
+        assert_eq!(headers.fields, [(":path", "/".repeat(MAX_VALUE_BYTES))]);
     }
 
     #[test]

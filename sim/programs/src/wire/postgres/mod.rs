@@ -1,36 +1,87 @@
 //! PostgreSQL's protocol: queries, rows, command tags and errors.
 
+mod binary;
+
 use super::frames::{self, FrameDecoder};
-use super::payload::hex_dump;
+use super::sql::{self, MAX_STATEMENTS, PREPARE, STARTUP, Statements, first_word, read_string};
 use super::{Call, Description, Detail, Event, Labelling, Output, Payload, Protocol, Status};
-use crate::base::text::{shorten, truncate};
-use squall::sorted::VecMap;
+use crate::base::text::shorten;
+use std::collections::VecDeque;
 
 pub(super) const PROTOCOL: Protocol =
-    Protocol { detect: frames::detect::<Postgres>, labelling: Labelling::Decoder };
+    Protocol { detect: frames::detect::<Postgres>, labelling: Labelling::Decoder, revision: 0 };
 
-/// How many prepared statements of a connection are remembered.
-const MAX_STATEMENTS: usize = 1024;
-/// How many characters of a query are shown.
-const MAX_QUERY_CHARS: usize = 160;
-/// How many parameters or columns are shown.
-const MAX_VALUES: usize = 8;
-/// The verb of a `Sync` message that completes no known statement.
-const PREPARE: &str = "PREPARE";
+/// How many bytes of a statement's name are significant to the server.
+const MAX_NAME_BYTES: usize = 63;
 /// A sentinel frame size, which means that the rest of the stream cannot be decoded.
 const UNDECODABLE_SIZE: usize = usize::MAX;
 
 /// Decodes one direction of a PostgreSQL connection.
 struct Postgres {
     state: State,
-    /// The queries of prepared statements, by name. Only [`Detail::Contents`] keeps them whole.
-    statements: VecMap<String, String>,
     /// Whether a row of the current result has been shown.
     has_shown_row: bool,
     /// The latest statement that was bound since the last `Sync` message, which completes it.
     bound: Option<Call>,
     /// The name of the latest statement that was prepared since the last `Sync` message.
     prepared: Option<String>,
+}
+
+#[derive(Default)]
+struct Session {
+    /// The prepared statements by name. Only [`Detail::Contents`] keeps them whole.
+    statements: Statements<String, Parameters>,
+    /// How many `Parse` messages the client has sent.
+    parses: u64,
+    /// The `Describe` messages that await a `ParameterDescription`, oldest first.
+    describes: VecDeque<Describe>,
+    /// How many calls the client has made.
+    calls: u64,
+    /// How many responses have ended.
+    responses: u64,
+}
+
+struct Parameters {
+    /// The OIDs of the parameters' types.
+    types: Vec<u32>,
+    /// The number of the statement's `Parse` message.
+    parse: u64,
+}
+
+struct Describe {
+    name: String,
+    /// How many `Parse` messages precede this one. A later one may reuse `name`.
+    parses: u64,
+    /// How many calls precede the one to which the message belongs.
+    call: u64,
+}
+
+impl Session {
+    fn begin_call(&mut self, call: Call, out: &mut Output) {
+        self.calls += 1;
+        out.call(0, call);
+    }
+
+    fn end_response(&mut self) {
+        self.responses += 1;
+        // After an error, the server skips the remaining messages of a call.
+        self.describes.retain(|describe| describe.call >= self.responses);
+    }
+
+    fn request_types(&mut self, name: String) {
+        if self.describes.len() < MAX_STATEMENTS {
+            self.describes.push_back(Describe { name, parses: self.parses, call: self.calls });
+        }
+    }
+
+    fn receive_types(&mut self, body: &[u8]) {
+        if let Some(describe) = self.describes.pop_front()
+            && let Some(parameters) = self.statements.parameters_mut(&describe.name)
+            && parameters.parse <= describe.parses
+        {
+            parameters.types = read_types(body);
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -45,6 +96,8 @@ enum State {
 }
 
 impl FrameDecoder for Postgres {
+    type Session = Session;
+
     fn detect(first: &[u8]) -> Option<Postgres> {
         let state = match first {
             [0, 0, _, _, 0, 3, 0, 0..=2, .., 0] if read_size(first) == Some(first.len()) => {
@@ -56,13 +109,7 @@ impl FrameDecoder for Postgres {
             }
             _ => return None,
         };
-        Some(Postgres {
-            state,
-            statements: VecMap::new(),
-            has_shown_row: false,
-            bound: None,
-            prepared: None,
-        })
+        Some(Postgres { state, has_shown_row: false, bound: None, prepared: None })
     }
 
     fn frame_size(&self, bytes: &[u8]) -> Option<usize> {
@@ -77,7 +124,7 @@ impl FrameDecoder for Postgres {
         }
     }
 
-    fn decode(&mut self, frame: &[u8], out: &mut Output) {
+    fn decode(&mut self, frame: &[u8], session: &mut Session, out: &mut Output) {
         match self.state {
             _ if self.is_undecodable(frame) => {
                 out.describe(|| Description::Status("undecodable data"))
@@ -88,34 +135,50 @@ impl FrameDecoder for Postgres {
             State::ClientStartup => {
                 self.state = State::Client;
                 out.describe(|| Description::Control("PostgreSQL startup"));
-                out.call(0, new_call("STARTUP".to_string(), String::new()));
+                let arguments = read_login(frame.get(8..).unwrap_or_default());
+                let call = new_call(STARTUP.to_string(), String::new());
+                session.begin_call(Call { arguments, ..call }, out);
             }
             State::ServerStartup if frame.len() == 1 => out.describe(|| Description::Status("N")),
             State::ServerStartup | State::Server => {
                 self.state = State::Server;
-                self.decode_response(frame[0], &frame[5..], out);
+                self.decode_response(frame[0], &frame[5..], session, out);
             }
-            State::Client => self.decode_request(frame[0], &frame[5..], out),
+            State::Client => self.decode_request(frame[0], &frame[5..], session, out),
         }
     }
 
     fn is_undecodable(&self, bytes: &[u8]) -> bool {
         self.frame_size(bytes) == Some(UNDECODABLE_SIZE)
     }
+
+    fn accepts_tls(bytes: &[u8]) -> bool {
+        bytes == b"S"
+    }
 }
 
 impl Postgres {
-    fn decode_request(&mut self, kind: u8, mut body: &[u8], out: &mut Output) {
+    fn decode_request(
+        &mut self,
+        kind: u8,
+        mut body: &[u8],
+        session: &mut Session,
+        out: &mut Output,
+    ) {
         match kind {
             b'Q' => {
                 let statement = read_string(&mut body);
                 let call = new_call(first_word(&statement), statement);
-                out.describe(|| Description::Content(abbreviate(&call.statement)));
-                out.call(0, call);
+                out.describe(|| Description::Content(sql::abbreviate(&call.statement)));
+                session.begin_call(call, out);
             }
-            b'P' => self.decode_parse(body, out),
-            b'B' => self.decode_bind(body, out),
-            b'S' | b'F' => self.decode_sync(out),
+            b'P' => self.decode_parse(body, session, out),
+            b'B' => self.decode_bind(body, session, out),
+            b'S' | b'F' => self.decode_sync(session, out),
+            b'D' if body.starts_with(b"S") => {
+                session.request_types(read_name(&mut &body[1..]));
+                out.describe(|| Description::Control("PostgreSQL request"));
+            }
             b'p' => out.describe(|| Description::Control("PostgreSQL authentication")),
             b'X' => out.describe(|| Description::Control("PostgreSQL Terminate")),
             b'd' => out.describe(|| Description::Control("PostgreSQL CopyData")),
@@ -123,36 +186,44 @@ impl Postgres {
         }
     }
 
-    fn decode_parse(&mut self, mut body: &[u8], out: &mut Output) {
-        let name = read_string(&mut body);
+    fn decode_parse(&mut self, mut body: &[u8], session: &mut Session, out: &mut Output) {
+        let name = read_name(&mut body);
         let mut statement = read_string(&mut body);
         if out.detail == Detail::Contents {
             self.prepared = Some(name.clone());
         } else {
-            statement = abbreviate(&statement);
+            statement = sql::abbreviate(&statement);
         }
         out.describe(|| Description::Content(format!("prepare {statement}")));
-        if self.statements.len() == MAX_STATEMENTS {
-            self.statements.pop_first();
-        }
-        self.statements.insert(name, statement);
+        session.parses += 1;
+        let parameters = Parameters { types: read_types(body), parse: session.parses };
+        session.statements.insert(name, statement.into(), parameters);
     }
 
-    fn decode_bind(&mut self, mut body: &[u8], out: &mut Output) {
+    fn decode_bind(&mut self, mut body: &[u8], session: &Session, out: &mut Output) {
         let _portal = read_string(&mut body);
-        let name = read_string(&mut body);
-        let formats = read_count(&mut body);
-        let values = body.get(2 * formats..).unwrap_or_default();
-        let mut call = match self.statements.get(&name) {
-            Some(statement) => new_call(first_word(statement), statement.clone()),
+        let name = read_name(&mut body);
+        let format_count = read_count(&mut body);
+        let (formats, values) = body.split_at_checked(2 * format_count).unwrap_or_default();
+        let statement = session.statements.get(&name);
+        let types = statement.map_or(&[][..], |statement| &statement.parameters.types);
+        let mut call = match statement {
+            Some(known) => new_call(first_word(&known.text), out.copy_statement(&known.text)),
             None => new_call(PREPARE.to_string(), String::new()),
         };
+        let arguments = || {
+            let convert = |(index, value): (usize, Option<&[u8]>)| {
+                Some(convert_parameter(value?, index, formats, types))
+            };
+            Values::new(values).enumerate().map(convert)
+        };
         out.describe(|| {
-            let statement = self.statements.get(&name).unwrap_or(&name);
-            Description::Content(format!("{statement} {}", describe_values(values)))
+            let text = statement.map_or(name.as_str(), |statement| &statement.text);
+            let count = Values::new(values).remaining;
+            Description::Content(format!("{text} {}", sql::describe_values(arguments(), count)))
         });
         if out.detail == Detail::Contents {
-            call.arguments = Values::new(values).map(|value| value.map(Payload::new)).collect();
+            call.arguments = arguments().take(Call::MAX_ARGUMENTS).collect();
             if let Some(earlier) = self.bound.take() {
                 call.pipeline_after(earlier);
             }
@@ -161,16 +232,23 @@ impl Postgres {
     }
 
     /// Emits one call for the messages since the last `Sync`, because they share one response.
-    fn decode_sync(&mut self, out: &mut Output) {
-        let prepared = self.prepared.take().and_then(|name| self.statements.get(&name));
+    fn decode_sync(&mut self, session: &mut Session, out: &mut Output) {
+        let prepared = self.prepared.take().and_then(|name| session.statements.get(&name));
         let call = self.bound.take().unwrap_or_else(|| {
-            new_call(PREPARE.to_string(), prepared.cloned().unwrap_or_default())
+            let statement = prepared.map(|statement| statement.text.to_string());
+            new_call(PREPARE.to_string(), statement.unwrap_or_default())
         });
         out.describe(|| Description::Control("PostgreSQL request"));
-        out.call(0, call);
+        session.begin_call(call, out);
     }
 
-    fn decode_response(&mut self, kind: u8, mut body: &[u8], out: &mut Output) {
+    fn decode_response(
+        &mut self,
+        kind: u8,
+        mut body: &[u8],
+        session: &mut Session,
+        out: &mut Output,
+    ) {
         let follows_row = std::mem::replace(&mut self.has_shown_row, kind == b'D');
         out.describe(|| describe_response(kind, body, follows_row));
         match kind {
@@ -181,7 +259,12 @@ impl Postgres {
                 let status = if blames_server(body) { Status::Failed } else { Status::Rejected };
                 out.push(Event::Status(0, status(shorten(&describe_error(body)))));
             }
-            b'Z' => out.push(Event::End(0)),
+            b't' => session.receive_types(body),
+            b'Z' => {
+                session.end_response();
+                // `E` is a failed transaction, which stays open until its `ROLLBACK`.
+                out.end_sql_response(matches!(body, b"T" | b"E"));
+            }
             // The server ignores `Sync` during `COPY`, so responses no longer match requests.
             b'G' | b'W' => out.push(Event::Upgrade),
             _ => {}
@@ -196,7 +279,12 @@ fn new_call(verb: String, statement: String) -> Call {
 fn describe_response(kind: u8, mut body: &[u8], follows_row: bool) -> Description {
     match kind {
         b'D' if follows_row => Description::Control("PostgreSQL rows"),
-        b'D' => Description::Content(format!("row {}", describe_values(body))),
+        b'D' => {
+            let values = Values::new(body);
+            let count = values.remaining;
+            let columns = values.map(|value| value.map(Payload::new));
+            Description::Content(format!("row {}", sql::describe_values(columns, count)))
+        }
         b'C' => Description::Content(read_string(&mut body)),
         b'E' | b'N' => Description::Content(describe_error(body)),
         b'R' => Description::Control("PostgreSQL authentication"),
@@ -215,23 +303,47 @@ fn read_count(bytes: &mut &[u8]) -> usize {
     count.map_or(0, |count| usize::from(u16::from_be_bytes(*count)))
 }
 
-fn read_string(bytes: &mut &[u8]) -> String {
-    let end = bytes.iter().position(|byte| *byte == 0).unwrap_or(bytes.len());
-    let text = String::from_utf8_lossy(&bytes[..end]).into_owned();
-    *bytes = bytes.get(end + 1..).unwrap_or_default();
-    text
+fn read_name(bytes: &mut &[u8]) -> String {
+    let name = read_string(bytes);
+    name[..name.floor_char_boundary(MAX_NAME_BYTES)].to_string()
 }
 
-/// Returns the keyword with which a statement begins, or `SQL` if it begins with a comment.
-fn first_word(statement: &str) -> String {
-    let mut words =
-        statement.trim_start().split(|character: char| !character.is_ascii_alphabetic());
-    words.next().filter(|word| !word.is_empty()).unwrap_or("SQL").to_ascii_uppercase()
+/// Reads the OIDs of a `Parse` or `ParameterDescription` message.
+fn read_types(mut bytes: &[u8]) -> Vec<u32> {
+    let count = read_count(&mut bytes).min(Call::MAX_ARGUMENTS);
+    let (oids, _) = bytes.as_chunks();
+    oids.iter().take(count).map(|oid| u32::from_be_bytes(*oid)).collect()
 }
 
-/// Puts a statement on one line, and truncates it to [`MAX_QUERY_CHARS`].
-fn abbreviate(statement: &str) -> String {
-    truncate(&statement.split_whitespace().collect::<Vec<_>>().join(" "), MAX_QUERY_CHARS)
+/// Returns the user and the database from the parameters of a `StartupMessage`.
+fn read_login(mut parameters: &[u8]) -> Vec<Option<Payload>> {
+    let (mut user, mut database) = (String::new(), String::new());
+    while !parameters.is_empty() {
+        let name = read_string(&mut parameters);
+        let value = read_string(&mut parameters);
+        match &*name {
+            "user" => user = value,
+            "database" => database = value,
+            _ => {}
+        }
+    }
+    let database = if database.is_empty() { &user } else { &database };
+    vec![Some(Payload::new(user.as_bytes())), Some(Payload::new(database.as_bytes()))]
+}
+
+/// Converts the parameter at `index` to text, if it is binary and its type is known. `formats` has
+/// two bytes for each parameter, or for all of them.
+fn convert_parameter(value: &[u8], index: usize, formats: &[u8], types: &[u32]) -> Payload {
+    let offset = if formats.len() == 2 { 0 } else { 2 * index };
+    let is_binary = formats.get(offset..offset + 2) == Some(&[0, 1]);
+    if is_binary
+        && let Some(oid) = types.get(index)
+        && let Some(text) = binary::to_text(*oid, value)
+    {
+        Payload::new(text.as_bytes())
+    } else {
+        Payload::new(value)
+    }
 }
 
 /// The parameters of a `Bind` message or the columns of a row. An item of `None` is `NULL`.
@@ -253,34 +365,6 @@ impl<'a> Iterator for Values<'a> {
         self.remaining = self.remaining.checked_sub(1)?;
         let size = read_size(self.bytes.split_off(..4)?)?;
         if size == u32::MAX as usize { Some(None) } else { self.bytes.split_off(..size).map(Some) }
-    }
-}
-
-fn describe_values(bytes: &[u8]) -> String {
-    let values = Values::new(bytes);
-    let count = values.remaining;
-    let mut texts: Vec<String> = values.take(MAX_VALUES).map(describe_value).collect();
-    if texts.len() < count {
-        texts.push("…".to_string());
-    }
-    format!("[{}]", texts.join(", "))
-}
-
-/// Describes a parameter or a column. Binary values of 2, 4 or 8 bytes are shown as integers.
-fn describe_value(value: Option<&[u8]>) -> String {
-    let Some(value) = value else { return "NULL".to_string() };
-    if let Ok(text) = std::str::from_utf8(value)
-        && !text.contains(char::is_control)
-    {
-        shorten(text)
-    } else if let Ok(integer) = value.try_into() {
-        i16::from_be_bytes(integer).to_string()
-    } else if let Ok(integer) = value.try_into() {
-        i32::from_be_bytes(integer).to_string()
-    } else if let Ok(integer) = value.try_into() {
-        i64::from_be_bytes(integer).to_string()
-    } else {
-        hex_dump(value)
     }
 }
 
@@ -326,6 +410,53 @@ mod tests {
     }
 
     #[test]
+    fn binary_parameter_has_the_type_that_parse_declares() {
+        let bind = [b"\0s\0\0\x01\0\x01\0\x01\0\0\0\x08", &600_f64.to_be_bytes()[..]];
+        let labels = label_segments(&[
+            b"\0\0\0\x09\0\x03\0\0\0",
+            &message(b'P', b"s\0UPDATE parcel SET weight = $1\0\0\x01\0\0\x02\xbd"),
+            &message(b'B', &bind.concat()),
+        ]);
+        assert_eq!(labels[2], "UPDATE parcel SET weight = $1 [600]");
+    }
+
+    #[test]
+    fn login_described_types_and_transaction_are_decoded() {
+        let prepare = |name: &str| {
+            let parse = message(b'P', format!("{name}\0SELECT $1, $2\0\0\0").as_bytes());
+            [parse, message(b'D', format!("S{name}\0").as_bytes()), message(b'S', b"")].concat()
+        };
+        let responses = [
+            message(b'E', b"Mno\0\0"),
+            message(b'Z', b"E"),
+            message(b't', b"\0\x02\0\0\0\x10\0\0\0\x17"),
+            message(b'Z', b"T"),
+        ];
+        let bind = b"\0b\0\0\x02\0\x01\0\0\0\x02\0\0\0\x01\x01\0\0\0\x041234\0\0";
+        let lines = transcribe(
+            &[
+                (Client, b"\0\0\0\x20\0\x03\0\0user\0ann\0database\0shop\0\0"),
+                (Server, &[message(b'R', b"\0\0\0\0"), message(b'Z', b"I")].concat()),
+            ],
+            &[
+                (Client, &[prepare("a"), prepare("b")].concat()),
+                (Server, &responses.concat()),
+                (Client, &[message(b'B', bind), message(b'S', b"")].concat()),
+            ],
+        );
+        assert_eq!(lines[..2], ["postgres STARTUP 'ann' 'shop'", "End(0)"]);
+        assert_eq!(lines[6..10], ["InTransaction", "End(0)", "InTransaction", "End(0)"]);
+        assert_eq!(lines[10..], ["postgres SELECT `SELECT $1, $2` 'true' '1234'"]);
+    }
+
+    #[test]
+    fn tls_begins_only_if_the_server_accepts_it() {
+        let request = (Client, &b"\0\0\0\x08\x04\xd2\x16\x2f"[..]);
+        assert_eq!(transcribe(&[request, (Server, b"S")], &[]), ["Tls"]);
+        assert_eq!(transcribe(&[request, (Server, b"N")], &[]), [""; 0]);
+    }
+
+    #[test]
     fn responses_show_first_row_tag_and_error() {
         let row = message(b'D', b"\0\x01\0\0\0\x04\0\0\0\x07");
         let labels = label_segments(&[
@@ -361,7 +492,7 @@ mod tests {
             ],
         );
         let expected = [
-            "postgres STARTUP",
+            "postgres STARTUP '' ''",
             "End(0)",
             r"postgres BEGIN `begin`, then postgres SELECT ` select\n $1, $2` 'hi' NULL",
             "Body row",
