@@ -18,7 +18,8 @@ fn commands(payloads: &[&[u8]]) -> (Side, Vec<u8>) {
 }
 
 fn response(payloads: &[&[u8]]) -> (Side, Vec<u8>) {
-    (Server, payloads.iter().zip(1..).flat_map(|(bytes, number)| packet(number, bytes)).collect())
+    let packets = payloads.iter().zip(1..).map(|(payload, sequence)| packet(sequence, payload));
+    (Server, Vec::from_iter(packets).concat())
 }
 
 /// Returns the events of `turns`, which follow a login with these capabilities.
