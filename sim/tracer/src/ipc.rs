@@ -200,8 +200,33 @@ pub struct Request {
     /// If true, the node is left as it is, and the response has only [`Response::stacks`].
     #[doc(hidden)]
     pub wants_stacks: bool,
+    /// If set, the node is left as it is, and the response has only [`Response::files`].
+    #[doc(hidden)]
+    pub files: Option<FileRequest>,
     /// If set, the other fields except `node` are ignored.
     pub(crate) snapshot: Option<SnapshotRequest>,
+}
+
+/// A request for regular files of a node. Paths are those that the node's programs see.
+#[doc(hidden)]
+#[derive(Debug, Serialize, Deserialize)]
+pub enum FileRequest {
+    /// Lists the files that begin with `header`, among those that the node can have written.
+    Find { header: Vec<u8> },
+    /// Reads those of `paths` that exist. They may be relative to the working directory.
+    Read { paths: Vec<String>, max_size: u64 },
+}
+
+/// A file that a [`FileRequest`] has found.
+#[doc(hidden)]
+#[derive(Debug, Serialize, Deserialize)]
+pub struct NodeFile {
+    pub path: String,
+    /// The host's device and inode numbers, which show whether nodes share the file.
+    pub identity: (u64, u64),
+    /// `None` if the file exceeds `max_size`, or was only listed.
+    #[serde(with = "serde_bytes")]
+    pub contents: Option<Vec<u8>>,
 }
 
 /// An operation on the tracer's snapshots of nodes. The simulator chooses the snapshot ids.
@@ -465,6 +490,9 @@ pub struct Command {
     pub stops_as_container: bool,
     /// Whether the stop signal is discarded if it would have its default action, as for process 1.
     pub is_init: bool,
+    /// Whether a program that cannot be executed exits with 127, instead of failing the request.
+    #[doc(hidden)]
+    pub may_be_missing: bool,
 }
 
 /// An action of a simulated client on its TCP connection to a node.
@@ -627,6 +655,14 @@ pub struct BoundPort {
     pub is_ipv6: bool,
     /// Whether the socket uses TCP rather than UDP.
     pub is_tcp: bool,
+}
+
+/// A TCP port, and the path of the executable that has bound it.
+#[doc(hidden)]
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ServerPort {
+    pub address: SocketAddrV4,
+    pub executable: String,
 }
 
 /// The exit of one process of a command.
@@ -795,6 +831,15 @@ pub struct Response {
     /// The answer to [`Request::wants_stacks`]: the node's threads and goroutines.
     #[doc(hidden)]
     pub stacks: Vec<Stack>,
+    /// The answer to [`Request::files`].
+    #[doc(hidden)]
+    pub files: Vec<NodeFile>,
+    /// The TCP ports that have been bound, unless only on `::1`.
+    #[doc(hidden)]
+    pub server_ports: Vec<ServerPort>,
+    /// Whether a process has locked the bytes of a file that SQLite reserves for its locks.
+    #[doc(hidden)]
+    pub has_sqlite_lock: bool,
     /// The answer to [`Request::ends_coverage`].
     pub coverage: CoverageReport,
     /// The files that the node has used. For a `pack` request, those whose contents were packed.

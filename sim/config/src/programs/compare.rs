@@ -1,7 +1,7 @@
 //! `[config.compare]`: how a program is compared with its own sequential runs, and its replicas
 //! with each other.
 
-use super::{Config, initial_nodes_of};
+use super::{Config, DatabaseUrl, initial_nodes_of};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use squall_engine::scenario::Roster;
@@ -22,13 +22,41 @@ pub struct Compare {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub finally: Vec<String>,
     /// The intended differences: a field such as `list/items/*/views`, a pair such as
-    /// `edit+delete`, or a whole operation. `*` stands for any name.
+    /// `edit+delete`, a whole operation, or stored data such as `table:users/*/last_seen`. `*`
+    /// stands for any name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ignore: Vec<String>,
     /// The reads on which all replicas must agree at the end of any run, within
     /// `checks.recovers_within`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub replicas: Vec<String>,
+    /// The databases whose rows are compared, as URLs whose host is a kind of node:
+    /// `postgres://user:password@db/name`, `mysql://user:password@db/name` or
+    /// `sqlite://web/data/app.db`. `[]` compares none. Default: all that squall finds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rows: Option<Vec<String>>,
+}
+
+impl Compare {
+    /// Begins an entry of `ignore` that names a table instead of an operation.
+    pub const TABLE_PREFIX: &str = "table:";
+}
+
+/// Returns why an entry of `rows` is invalid. The message omits the URL, which may have a password.
+fn find_rows_problem(urls: &[String], roster: &Roster) -> Option<String> {
+    for (index, url) in urls.iter().enumerate() {
+        let number = index + 1;
+        let Some(DatabaseUrl { node_kind, .. }) = DatabaseUrl::parse(url) else {
+            return Some(format!(
+                "entry {number} is not of the form `postgres://USER:PASSWORD@KIND/DATABASE`, \
+                 `mysql://USER:PASSWORD@KIND/DATABASE` or `sqlite://KIND/PATH`"
+            ));
+        };
+        if initial_nodes_of(&node_kind, roster).next().is_none() {
+            return Some(format!("the host `{node_kind}` of entry {number} is not a kind of node"));
+        }
+    }
+    None
 }
 
 impl Config {
@@ -40,15 +68,25 @@ impl Config {
 
     /// Returns the key of `compare` that is invalid, and why.
     pub fn find_compare_problem(&self, roster: &Roster) -> Option<(&'static str, String)> {
-        let Compare { wait: _, reads, finally, ignore, replicas } = &self.compare;
+        let Compare { wait: _, reads, finally, ignore, replicas, rows } = &self.compare;
         if self.operations.is_empty() && self.compare != Compare::default() {
             return Some(("", "`compare` needs `--api` or `config.operations`".to_string()));
+        }
+        if let Some(problem) = find_rows_problem(rows.as_deref().unwrap_or_default(), roster) {
+            return Some(("rows", problem));
         }
         let mut names = Vec::new();
         for (key, list) in [("reads", reads), ("finally", finally), ("replicas", replicas)] {
             names.extend(list.iter().map(|name| (key, name.as_str())));
         }
         for entry in ignore {
+            if let Some(path) = entry.strip_prefix(Compare::TABLE_PREFIX) {
+                if path.split('/').next() == Some("") {
+                    let forms = "write `table:NAME`, or `table:*` for all";
+                    return Some(("ignore", format!("`{entry}` names no table; {forms}")));
+                }
+                continue;
+            }
             let named =
                 entry.split_once('/').map_or(entry.splitn(2, '+').collect(), |it| vec![it.0]);
             names.extend(named.into_iter().filter(|it| *it != "*").map(|it| ("ignore", it)));

@@ -4,6 +4,7 @@
 mod code_points;
 mod commands;
 mod compare;
+mod database_url;
 pub mod environment;
 mod need;
 mod operations;
@@ -27,6 +28,7 @@ pub use code_points::CodePoints;
 pub use commands::{Driver, FinalCheck, Restart, Setup, Start};
 pub use commands::{initial_nodes_of, kind_of, select_nodes};
 pub use compare::Compare;
+pub use database_url::{DatabaseKind, DatabaseUrl};
 pub use need::{Need, Needs, declared_needs};
 pub use operations::{
     Argument, Declaration, Declarations, ETAG, LOCATION_POINTER, declared_operations,

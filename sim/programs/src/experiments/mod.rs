@@ -2,9 +2,11 @@
 
 mod booted;
 pub(crate) mod comparison;
+mod databases;
 mod interceptor;
 mod recorder;
 mod scripted;
 
 pub(crate) use booted::Booted;
+pub(crate) use databases::{DatabaseTap, Databases};
 pub(crate) use interceptor::Interceptor;

@@ -14,6 +14,7 @@ use squall::sorted::VecMap;
 use squall_experiments::{
     self as experiments, Action, CallRecord, Class, Client, Reply, Step, System, Watch,
 };
+use std::collections::BTreeSet;
 
 /// The smallest id of a script's call. It exceeds those of final reads and recovery probes.
 const FIRST_ID: u64 = 2_000_000_000;
@@ -216,6 +217,10 @@ impl System for Scripted<'_> {
             while self.step(until) {}
             self.cx.restart(node);
         }
+    }
+
+    fn read_tables(&mut self, only: Option<&BTreeSet<String>>) -> experiments::Tables {
+        super::databases::read_tables(self.run, self.cx, only)
     }
 
     fn take_steps(&mut self) -> Vec<Step> {

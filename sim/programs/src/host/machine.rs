@@ -174,7 +174,7 @@ impl Machine {
     }
 
     /// Queues `inputs` for the next tracer request.
-    pub(super) fn defer_inputs(&mut self, inputs: Vec<Input>) {
+    pub(crate) fn defer_inputs(&mut self, inputs: Vec<Input>) {
         self.deferred.extend(inputs);
     }
 

@@ -15,7 +15,7 @@ use crate::base::Rules;
 use crate::base::address::Addresses;
 use crate::client;
 use crate::config::{Config, Start, kind_of};
-use crate::experiments::Interceptor;
+use crate::experiments::{DatabaseTap, Databases, Interceptor};
 use crate::external::ExternalClient;
 use crate::files::executable::{check_installed, is_on_node};
 use crate::health::{Health, ResponseLimits};
@@ -34,8 +34,8 @@ use squall::sorted::{VecMap, VecSet};
 use squall_experiments::{Task, Trial};
 use squall_tracer::ipc::ClientEvent;
 use squall_tracer::ipc::{
-    CoreSettings, Crash, DumpRequest, ExitStatus, JobId, NodeDump, Packet, Request, Response,
-    Settings, Warning,
+    CoreSettings, Crash, DumpRequest, ExitStatus, FileRequest, JobId, NodeDump, NodeFile, Packet,
+    Request, Response, Settings, Warning,
 };
 use squall_tracer::{Error, TracerHandle};
 use std::cell::{Cell, OnceCell, RefCell, RefMut};
@@ -86,6 +86,8 @@ pub(crate) struct Run {
     pub(crate) task: Option<Task>,
     pub(crate) trial: Cell<Option<Trial>>,
     pub(crate) interceptor: RefCell<Interceptor>,
+    pub(crate) databases: RefCell<Databases>,
+    pub(crate) database_tap: RefCell<DatabaseTap>,
     health: RefCell<Health>,
     external: RefCell<ExternalClient>,
     interleaving: RefCell<Interleaving>,
@@ -174,6 +176,8 @@ impl Run {
             task: None,
             trial: Cell::default(),
             interceptor: RefCell::default(),
+            databases: RefCell::default(),
+            database_tap: RefCell::default(),
             health: RefCell::new(Health::new(config, &roster)),
             external: RefCell::new(ExternalClient::new(plan, config, &roster)),
             rules,
@@ -306,6 +310,7 @@ impl Run {
         if let Some(tap) = &mut *self.command_tap.borrow_mut() {
             tap.intercept(node, &mut response);
         }
+        self.database_tap.borrow_mut().intercept(node, request, &mut response);
         console.inspect(|tap| super::console::record(tap, &response));
         if !(response.exits.is_empty() && response.processes.is_empty()) {
             self.exit_delay.set(response.exit_delay);
@@ -343,6 +348,16 @@ impl Run {
             self.record_tracer_error(NodeId::node(request.node), &error);
             Response::default()
         })
+    }
+
+    /// Finds or reads files of a node. A node that is down has none.
+    pub(crate) fn request_files(&self, node: NodeId, files: FileRequest) -> Vec<NodeFile> {
+        if !self.machine(node).is_booted() {
+            return Vec::new();
+        }
+        let mut request = self.machine(node).new_request();
+        request.files = Some(files);
+        self.request_unobserved(&request).files
     }
 
     /// Asks the tracer for a dump. After a failure, [`Run::error`] has the reason.

@@ -143,7 +143,8 @@ impl Cache {
 
     fn answer(&mut self, process: &mut Process, request: &Request, progress: &dyn Fn()) -> Reply {
         let (node, encoded) = (request.node as usize, encode(request)?);
-        let reads_node = request.survey.is_some() || request.wants_stacks;
+        let reads_node =
+            request.survey.is_some() || request.wants_stacks || request.files.is_some();
         if request.dump.is_some() || reads_node || request.ends_coverage {
             // These requests only read nodes.
             let dumped = request.dump.iter().flat_map(|dump| &dump.nodes).map(|it| it.0 as usize);

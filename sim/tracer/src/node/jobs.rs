@@ -67,7 +67,13 @@ impl Node {
         }
         let sandbox = self.sandbox.as_ref().ok_or("the node is down").during("start a command")?;
         let starts_container = self.starts_container(command);
-        let spawned = sandbox.spawn(command, starts_container && command.is_init)?;
+        let spawned = match sandbox.spawn(command, starts_container && command.is_init) {
+            Err(Error::Exec { .. }) if command.may_be_missing => {
+                self.response.exits.push((id, ExitStatus::Code(127)));
+                return Ok(());
+            }
+            result => result?,
+        };
         self.sdk_files.add_command(command);
         if command.is_program && self.may_restart() {
             // When Docker restarts a container's program, the program gets a new network namespace.

@@ -13,6 +13,7 @@ mod epoll;
 mod even_stalls;
 mod faults;
 mod file_changes;
+mod file_requests;
 mod host_locks;
 mod jobs;
 mod lifecycle;
@@ -248,6 +249,9 @@ impl Node {
         if request.wants_stacks {
             return Ok(Response { stacks: self.stacks(), ..Response::default() });
         }
+        if let Some(files) = &request.files {
+            return Ok(Response { files: self.answer_file_request(files), ..Response::default() });
+        }
         self.stops_before_changes = request.stops_before_changes;
         self.rare_sites = request.rare_sites;
         let Request { clock, run_time, disk_full, paused, inputs, .. } = request;
@@ -461,6 +465,10 @@ impl Node {
         if self.warnings.insert(warning.clone()) {
             self.response.warnings.push(warning);
         }
+    }
+
+    pub(crate) fn record_sqlite_lock(&mut self) {
+        self.response.has_sqlite_lock = true;
     }
 
     /// Returns true if the node's changes to its image may outlast this boot.

@@ -5,12 +5,13 @@ use super::Node;
 use super::jobs::exit_status;
 use super::process::{Process, Tid, read_status};
 use crate::error::{During, Error};
-use crate::ipc::{BoundPort, JobId, ProcessEvent, ProcessExit, ProcessStart};
+use crate::ipc::{BoundPort, JobId, ProcessEvent, ProcessExit, ProcessStart, ServerPort};
 use crate::net::{IPV6_LOOPBACK, Protocol, SocketId};
 use crate::ptrace::SignalSet;
 use procfs_core::process::Status;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 
 /// A process's place in its job.
 #[derive(Clone, Debug, Default)]
@@ -21,6 +22,8 @@ pub(super) struct Lineage {
     command: u64,
     /// See [`ProcessExit::executable`].
     executable: u64,
+    /// The path of the process's executable on its node.
+    path: Option<PathBuf>,
     /// Whether [`ProcessEvent::Started`] has been reported for the process's current program.
     is_announced: bool,
     /// How often the process has called `execve`.
@@ -43,7 +46,8 @@ impl Lineage {
     pub(super) fn for_child(&self, parent: Tid) -> Lineage {
         let (name, command, executable) = (self.name.clone(), self.command, self.executable);
         let (parent, parent_executions) = (Some(parent), self.executions);
-        Lineage { name, command, executable, parent, parent_executions, ..Lineage::default() }
+        let path = self.path.clone();
+        Lineage { name, command, executable, path, parent, parent_executions, ..Lineage::default() }
     }
 
     pub(super) fn record_exec(&mut self, host_pid: i32) -> Result<(), Error> {
@@ -55,7 +59,8 @@ impl Lineage {
         hasher.write(&read("cmdline")?);
         (self.command, self.is_announced) = (hasher.finish(), false);
         let mut hasher = DefaultHasher::new();
-        (std::fs::read_link(format!("/proc/{host_pid}/exe")).ok(), &self.name).hash(&mut hasher);
+        self.path = std::fs::read_link(format!("/proc/{host_pid}/exe")).ok();
+        (&self.path, &self.name).hash(&mut hasher);
         self.executable = hasher.finish();
         let ignores_terminal = |status: &Status| {
             [libc::SIGINT, libc::SIGQUIT].iter().all(|it| SignalSet(status.sigign).contains(*it))
@@ -123,6 +128,13 @@ impl Node {
         sockets.push((socket, address.port()));
         let bound = BoundPort { address, is_ipv6, is_tcp: protocol == Protocol::Tcp };
         self.response.processes.push((job, ProcessEvent::Bound(bound)));
+        if bound.is_tcp
+            && !is_ipv6
+            && let Some(path) = &process.lineage.path
+        {
+            let executable = path.to_string_lossy().into_owned();
+            self.response.server_ports.push(ServerPort { address, executable });
+        }
     }
 
     /// Reports the exit of a process that has been removed from the node. An exit with 0 may mean

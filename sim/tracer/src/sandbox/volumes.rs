@@ -227,6 +227,25 @@ impl Volumes {
         changes.chain(own).filter(|it| it.1.is_dir()).collect()
     }
 
+    /// Returns each place that holds files which the node has written: its absolute path on the
+    /// node, and its path for the tracer.
+    pub(crate) fn written_trees(&self, boot: &Boot) -> Vec<(PathBuf, PathBuf)> {
+        let root = Path::new("/");
+        let mut trees = vec![
+            (root.to_owned(), self.disk().to_owned()),
+            (root.join("run"), self.memory().join("run")),
+            (root.join("dev/shm"), self.memory().join("shm")),
+        ];
+        trees.extend(self.image_changes().map(|changes| (root.to_owned(), changes)));
+        for mount in self.overlay.iter().flat_map(|overlay| &overlay.attached) {
+            trees.push((root.join(&mount.target), mount.layers.changes()));
+        }
+        if let (Some(path), Some(layers)) = (&boot.working_dir, &self.working_dir) {
+            trees.push((path.into(), layers.changes()));
+        }
+        trees
+    }
+
     /// Returns the directory with the container's changes to its image, outside the volumes.
     pub(crate) fn image_changes(&self) -> Option<PathBuf> {
         self.overlay.as_ref().map(|overlay| overlay.root.changes())

@@ -15,6 +15,8 @@ use std::rc::Rc;
 
 /// The end of a lock that extends to the end of its file, however large that becomes.
 const UNBOUNDED: u64 = 1 << 63;
+/// The offsets that SQLite's file format reserves for locks, in its "lock-byte page".
+const SQLITE_LOCK_BYTES: Range<i64> = 0x4000_0000..0x4000_0200;
 
 plain_struct! {
     /// `struct flock`.
@@ -187,6 +189,9 @@ pub(super) fn record_lock(
     command: i32,
     lock: Ptr<RecordLock>,
 ) -> Handled {
+    if cx.tracee.read(lock).is_ok_and(|lock| SQLITE_LOCK_BYTES.contains(&lock.start)) {
+        cx.node.record_sqlite_lock();
+    }
     if let Some(file) = HostFile::of(cx, fd)? {
         return host_record_lock(cx, file, command, lock);
     }
