@@ -180,3 +180,57 @@ fn hide_server_reaction(response: &mut Response) {
         .warnings
         .retain(|warning| !matches!(warning, Warning::ClosedPort(_) | Warning::Refused(_)));
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    const SERVER: JobId = JobId(1);
+    const CLIENT: JobId = JobId(2);
+
+    /// Returns a response in which each of `jobs` prints an error.
+    fn errors_of(jobs: &[JobId]) -> Response {
+        let mut response = Response::default();
+        for job in jobs {
+            let output = json!({"job": job, "stream": "Stderr", "bytes": b"ERROR"});
+            response.output.push(serde_json::from_value(output).unwrap());
+        }
+        response
+    }
+
+    #[test]
+    fn server_output_is_hidden_only_when_it_answers_a_client() {
+        let (node, request, mut tap) =
+            (NodeId::node(0), Request::default(), DatabaseTap::default());
+        tap.add_client(node, CLIENT);
+        let mut unrelated = errors_of(&[SERVER]);
+        tap.intercept(node, &request, &mut unrelated);
+        assert_eq!(unrelated.output.len(), 1);
+
+        let mut refusal = errors_of(&[SERVER, CLIENT]);
+        refusal.exits.push((CLIENT, ExitStatus::Code(2)));
+        tap.intercept(node, &request, &mut refusal);
+        assert!(refusal.output.is_empty() && refusal.exits.is_empty());
+        assert_eq!(tap.client(CLIENT).stderr, b"ERROR");
+        assert_eq!(tap.client(CLIENT).exit, Some(ExitStatus::Code(2)));
+
+        let mut failure = errors_of(&[SERVER, CLIENT]);
+        failure.exits.push((SERVER, ExitStatus::Code(1)));
+        tap.intercept(node, &request, &mut failure);
+        assert_eq!((failure.output.len(), failure.exits.len()), (1, 1));
+    }
+
+    #[test]
+    fn server_is_known_by_its_executable_and_default_port() {
+        let (node, mut tap) = (NodeId::node(0), DatabaseTap::default());
+        for (executable, port) in
+            [("/bin/web", 5432), ("/bin/mysqld", 33060), ("/bin/mysqld", 3306)]
+        {
+            let address = SocketAddrV4::new([0; 4].into(), port);
+            tap.record_port(node, ServerPort { address, executable: executable.to_string() });
+        }
+        let found = tap.servers.iter().map(|server| (server.dialect.name, server.address.port()));
+        assert_eq!(Vec::from_iter(found), [("MySQL", 3306)]);
+    }
+}
