@@ -130,6 +130,13 @@ struct HangInfo {
     last_lines: Mutex<Vec<String>>,
 }
 
+impl HangInfo {
+    fn new(roster: &Roster) -> HangInfo {
+        let last_lines = Mutex::new(vec![String::new(); roster.node_count() as usize]);
+        HangInfo { node: AtomicUsize::new(0), last_lines }
+    }
+}
+
 impl Run {
     /// Starts the tracer.
     ///
@@ -152,7 +159,6 @@ impl Run {
         let containers = Containers::new(config, &roster, rules)?;
         settings.has_shared_mounts = containers.has_shared_mounts();
         let (tracer, handle) = start_tracer(&settings, handles)?;
-        let last_lines = Mutex::new(vec![String::new(); roster.node_count() as usize]);
         Ok(Run {
             addresses: RefCell::new(Addresses::new(config, &roster)),
             duration,
@@ -199,7 +205,7 @@ impl Run {
             error: OnceCell::new(),
             step_limit: OnceCell::new(),
             handles: handles.clone(),
-            hang_info: Arc::new(HangInfo { node: AtomicUsize::new(0), last_lines }),
+            hang_info: Arc::new(HangInfo::new(&roster)),
             _cleanup: defer_termination(&settings, handle.clone()),
             handle,
             tracer: RefCell::new(tracer),
