@@ -1,7 +1,7 @@
 //! Sends operations one at a time, for experiments and for the API trial: fills in their arguments
 //! from earlier results, logs in, and retries.
 
-use crate::operations::{CHOICES_MAX, count_choices, list_targets};
+use crate::operations::{CHOICES_MAX, count_choices, has_key, list_targets};
 use crate::trial::{Key, TOO_MANY_REQUESTS};
 use crate::{Call, CallRecord, Class, Client, NO_SESSION, Reply};
 use squall_config::programs::{Argument, Config, Declaration, plain_text};
@@ -203,11 +203,10 @@ impl<'a, S: Client + ?Sized> Caller<'a, S> {
     /// Returns a call of the operation for each resource, key and choice that it can address.
     pub(crate) fn list_calls(&self, name: &str) -> Vec<(Key, Call)> {
         let operation = &self.config.operations[name];
-        let has_key = operation.model.is_some()
-            || operation.args.values().any(|argument| *argument == Argument::Key);
         let (choices, mut calls) = (count_choices(operation).min(CHOICES_MAX), Vec::new());
         for (resource, draft) in self.list_resources(name) {
-            let keys = if has_key && resource.is_empty() { self.keys as usize } else { 1 };
+            let keys =
+                if has_key(operation) && resource.is_empty() { self.keys as usize } else { 1 };
             for choice in 0..choices * keys.min(RESOURCES_MAX) {
                 let call = Call { key: draft.key + (choice / choices) as u32, ..draft.clone() };
                 let (operation, resource) = (name.to_string(), resource.clone());

@@ -59,3 +59,12 @@ pub(crate) fn without_load(plan: &Plan) -> Plan {
     plan.checks.wait_for_ready = Some(true);
     plan
 }
+
+/// Returns the plan from which a search makes those of its experiments.
+pub(crate) fn to_base(plan: &Plan) -> Plan {
+    /// Suffices for an idle period and a wait for a recovery, whose steps have several events.
+    const EVENTS_MIN: u64 = 16 * crate::recovery::STEPS_MAX;
+    let mut plan = without_load(plan);
+    plan.limits.events = plan.limits.events.max(EVENTS_MIN);
+    plan
+}

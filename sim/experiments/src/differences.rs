@@ -2,7 +2,7 @@
 
 use crate::masks::{MASKED, child_field};
 use crate::trial::State;
-use crate::{Masks, Reply};
+use crate::{Class, Masks, Reply};
 use serde_json::Value;
 use squall_engine::ids::EventId;
 use std::collections::BTreeSet;
@@ -11,22 +11,34 @@ const TEXT_MAX: usize = 120;
 /// Among how many of the other list's remaining items an item looks for its closest match.
 const CANDIDATES_MAX: usize = 8;
 
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Change {
+    Value,
+    /// A resource, a field or an item of a list is absent.
+    Missing,
+    /// A read gets a server error, or no response.
+    Error,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Difference {
     pub(crate) field: String,
     pub(crate) actual: String,
     pub(crate) expected: String,
-    /// The read that shows the difference. Empty for the status of an experiment's own request.
+    pub(crate) change: Change,
+    /// The read or the row that shows the difference. Empty for the status of an experiment's own
+    /// request.
     pub(crate) read: String,
     pub(crate) event: Option<EventId>,
 }
 
 impl Difference {
     pub(crate) fn new(field: &str, actual: String, expected: String) -> Difference {
-        Difference { field: field.to_string(), actual, expected, read: String::new(), event: None }
+        let (field, change) = (field.to_string(), Change::Value);
+        Difference { field, actual, expected, change, read: String::new(), event: None }
     }
 
-    fn of_counts(field: &str, actual: usize, expected: usize) -> Difference {
+    pub(crate) fn of_counts(field: &str, actual: usize, expected: usize) -> Difference {
         let describe = |count| format_count(count, "distinct value");
         Difference::new(field, describe(actual), describe(expected))
     }
@@ -38,6 +50,11 @@ impl Difference {
     /// Returns true if the statuses of the experiment's own requests differ, and not a read.
     pub(crate) fn is_status(&self) -> bool {
         self.read.is_empty()
+    }
+
+    /// Returns true if one of `others` has the same value in the same field.
+    pub(crate) fn is_among(&self, others: &[Difference]) -> bool {
+        others.iter().any(|other| other.field == self.field && other.actual == self.actual)
     }
 
     /// Returns the part of the field that names the operation.
@@ -96,18 +113,24 @@ fn compare_replies(
     actual: &Reply,
     expected: Option<&Reply>,
 ) -> Vec<Difference> {
-    let status = |expected| vec![Difference::new(field, actual.describe_status(), expected)];
     let Some(expected) = expected else {
         let is_empty = actual.value().is_null() && actual.status >= 400
             || actual.value().as_array().is_some_and(Vec::is_empty);
         return if actual.is_success() && !is_empty {
-            status("no such resource".into())
+            vec![Difference::new(field, actual.describe_status(), "no such resource".into())]
         } else {
             Vec::new()
         };
     };
     if actual.class != expected.class {
-        return status(expected.describe_status());
+        let change = match actual.class {
+            Class::Unknown => Change::Error,
+            Class::Rejected if expected.is_success() => Change::Missing,
+            Class::Rejected | Class::Succeeded => Change::Value,
+        };
+        let difference =
+            Difference::new(field, actual.describe_status(), expected.describe_status());
+        return vec![Difference { change, ..difference }];
     }
     let values = [actual.value(), expected.value()];
     let [own, other] = values.map(|it| masks.normalize(field, it));
@@ -122,7 +145,7 @@ fn compare_replies(
         .collect()
 }
 
-fn compare_values(
+pub(crate) fn compare_values(
     field: &str,
     actual: Option<&Value>,
     expected: Option<&Value>,
@@ -150,7 +173,21 @@ fn compare_values(
                 }
             }
         }
-        _ => all.push(Difference::new(field, describe(actual), describe(expected))),
+        _ => {
+            let change = match (actual, expected) {
+                (Some(Value::Array(own)), Some(Value::Array(other))) if own.len() < other.len() => {
+                    Change::Missing
+                }
+                (None | Some(Value::Null), Some(Value::Array(_) | Value::Object(_))) => {
+                    Change::Missing
+                }
+                _ => Change::Value,
+            };
+            all.push(Difference {
+                change,
+                ..Difference::new(field, describe(actual), describe(expected))
+            });
+        }
     }
     all
 }

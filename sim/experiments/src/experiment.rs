@@ -1,16 +1,21 @@
 //! The description of an experiment, as plans store it.
 
 use crate::history::Identity;
-use crate::kinds::{Order, Role, Schedule};
+use crate::kinds::{Order, Role, Schedule, stall};
 use crate::recorded_failure::RecordedFailure;
+use crate::recovery::Extension;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use squall_config::programs::{Config, initial_nodes_of, is_default};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
 use squall_engine::subject::PlanKey;
+use squall_engine::units::Span;
 
-pub(crate) const CLIENTS: u32 = 2;
+/// The clients of an experiment, unless it is a burst.
+pub const CLIENTS: u32 = 2;
+/// The shortest timeout of the clients under faults and load. It outlasts a delayed response.
+const LONG_TIMEOUT: Span = Span::secs(30);
 /// The value of [`Experiment::revision`] in new plans.
 const REVISION: u32 = 1;
 
@@ -29,6 +34,11 @@ pub struct Experiment {
     /// Whether the wait before the reads is longer by `checks.recovers_within`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) reads_late: bool,
+    /// Whether the requests wait until the background work of the setup has ended.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) settles: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) extension: Option<Extension>,
     /// The rules by which the experiment runs and is judged; see [`Experiment::is_revised`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) revision: u32,
@@ -68,10 +78,49 @@ impl Request {
         self.args.is_empty() && self.body.is_none() && !self.swaps
     }
 
+    /// Returns true if two requests differ at most in their clients and their unique values.
+    pub(crate) fn has_same_contents(&self, other: &Request) -> bool {
+        (&self.operation, &self.args, &self.body, self.swaps)
+            == (&other.operation, &other.args, &other.body, other.swaps)
+    }
+
     /// Returns the index of the request's body in the operation's `bodies`.
     pub(crate) fn field(&self, config: &Config) -> Option<usize> {
         let body = self.body.as_ref()?;
         config.operations[&self.operation].bodies.iter().position(|own| own == body)
+    }
+}
+
+/// Requests, with the operations that create their data.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Group {
+    pub(crate) setup: Vec<String>,
+    pub(crate) requests: Vec<Request>,
+}
+
+impl Group {
+    pub(crate) fn new(config: &Config, requests: Vec<Request>) -> Group {
+        let mut names = Vec::from_iter(requests.iter().map(|request| request.operation.as_str()));
+        names.sort_unstable();
+        names.dedup();
+        Group { setup: config.list_setup(&names), requests }
+    }
+
+    pub(crate) fn of_operation(config: &Config, name: &str) -> Group {
+        Group::new(config, vec![Request { operation: name.to_string(), ..Request::default() }])
+    }
+
+    pub(crate) fn of(Experiment { setup, requests, .. }: Experiment) -> Group {
+        Group { setup, requests }
+    }
+
+    pub(crate) fn is_single(&self) -> bool {
+        matches!(self.requests[..], [Request { client: 0, .. }])
+    }
+
+    pub(crate) fn operations(&self) -> impl Iterator<Item = &String> {
+        self.setup.iter().chain(self.requests.iter().map(|request| &request.operation))
     }
 }
 
@@ -81,6 +130,11 @@ impl Request {
 pub enum Point {
     /// A send from any node to another.
     Call(u32),
+    /// A call with a [shape](crate::traffic::Call::shape). It may follow the reply.
+    Shape {
+        shape: String,
+        index: u32,
+    },
     File {
         node: String,
         index: u32,
@@ -117,6 +171,8 @@ impl Experiment {
             reads,
             reconnects: false,
             reads_late: false,
+            settles: false,
+            extension: None,
             revision: REVISION,
             volatile: Vec::new(),
             failure: None,
@@ -125,7 +181,8 @@ impl Experiment {
 
     /// Returns false for a plan of release 0.1.5. Its experiment repeats no write, sends equal
     /// texts, ignores `Retry-After`, counts distinct values only within a response, and neither
-    /// checks its setup's data nor allows a server error in a reference.
+    /// checks its setup's data nor allows a server error in a reference. It reads no rows, and has
+    /// its own rules for faults.
     pub(crate) fn is_revised(&self) -> bool {
         self.revision >= 1
     }
@@ -137,6 +194,20 @@ impl Experiment {
 
     pub(crate) fn identity(&self) -> Identity {
         identify(self.requests.iter(), &self.schedule)
+    }
+
+    /// Returns the number that selects a shard. Experiments with the same references share it.
+    pub(crate) fn share(&self) -> u64 {
+        identify(self.requests.iter(), &Schedule::Survey)
+    }
+
+    /// Returns the requests, including those that a standalone kind has in its schedule.
+    pub(crate) fn list_groups(&self) -> Vec<Group> {
+        let mut groups = vec![Group::of(self.clone())];
+        if let Role::Standalone(kind) = self.schedule.role() {
+            groups.extend(kind.groups().into_iter().cloned());
+        }
+        groups
     }
 
     pub(crate) fn with_schedule(&self, schedule: Schedule) -> Experiment {
@@ -153,6 +224,20 @@ impl Experiment {
         plan
     }
 
+    /// Like [`Experiment::to_plan`], for a plan that lacks the settings which this kind needs.
+    pub(crate) fn to_new_plan(&self, base: &Plan, config: &Config) -> Plan {
+        let mut plan = self.to_plan(base);
+        let clients = self.list_groups().iter().map(|group| group.requests.len() as u32).max();
+        plan.cluster.clients = clients.unwrap_or_default().max(CLIENTS);
+        if self.reads_late || self.settles || plan.cluster.clients > CLIENTS {
+            plan.workload.timeout = plan.workload.timeout.max(LONG_TIMEOUT);
+        }
+        if matches!(self.schedule, Schedule::Locks | Schedule::Stall(_)) {
+            stall::add_cpus(config.server_kind(&self.requests[0].operation), &mut plan);
+        }
+        plan
+    }
+
     /// Returns the names of the requests' operations, as `compare.ignore` has them.
     pub(crate) fn name(&self) -> String {
         let mut names =
@@ -163,8 +248,8 @@ impl Experiment {
 
     /// Checks an experiment from a stored plan.
     pub fn validate(&self, config: &Config, roster: &Roster) -> Result<(), String> {
-        let requested = self.requests.iter().map(|request| &request.operation);
-        let mut names = self.setup.iter().chain(&self.reads).chain(requested);
+        let groups = self.list_groups();
+        let mut names = groups.iter().flat_map(Group::operations).chain(&self.reads);
         if let Some(name) = names.find(|name| !config.operations.contains_key(*name)) {
             return Err(format!("`{name}` is not an operation"));
         }
@@ -172,18 +257,21 @@ impl Experiment {
             return Err(format!("expected a `revision` of at most {REVISION}; upgrade squall"));
         }
         let (count, point) = match self.schedule.role() {
-            Role::Survey => (1, None),
+            Role::Survey | Role::Background | Role::Locks => (1, None),
+            Role::Standalone(kind) if kind.is_valid() => (0, None),
+            Role::Standalone(_) => return Err("the schedule has the wrong clients".to_string()),
             Role::Experiment(kind) => (kind.request_count(), kind.point()),
             Role::Reference(_) => return Err("a reference is not an experiment".to_string()),
         };
         let mut clients = self.clients();
         clients.sort_unstable();
-        if !clients.into_iter().eq(0..count) || roster.client_count() < CLIENTS {
+        let needed = groups.iter().map(|group| group.requests.len() as u32).fold(CLIENTS, u32::max);
+        if !clients.into_iter().eq(0..count) || roster.client_count() < needed {
             return Err(format!(
-                "expected {CLIENTS} clients, and a request for each of the first {count}"
+                "expected {needed} clients, and a request for each of the first {count}"
             ));
         }
-        for Request { operation, replica, .. } in &self.requests {
+        for Request { operation, replica, .. } in groups.iter().flat_map(|group| &group.requests) {
             if initial_nodes_of(config.server_kind(operation), roster).nth(*replica).is_none() {
                 return Err(format!("the server of `{operation}` has no replica {replica}"));
             }

@@ -1,6 +1,7 @@
 //! What earlier searches have tried, so that the next one continues.
 
 use crate::Experiment;
+use crate::screening::Screening;
 use crate::survey::Survey;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,7 @@ pub struct History {
     /// One experiment of each group of findings.
     pub(crate) findings: BTreeMap<String, Experiment>,
     pub(crate) surveys: BTreeMap<Identity, Survey>,
+    pub(crate) screening: Screening,
     /// Whether every experiment has run with these programs. All of them are then due again, with
     /// the surveys, since a program may read files that the hash omits.
     pub(crate) is_complete: bool,
@@ -40,6 +42,7 @@ impl History {
             self.is_complete = false;
             self.has_compared = false;
             self.surveys.clear();
+            self.screening = Screening::default();
             // An edit can move a bug to another point of the same requests.
             for identity in std::mem::take(&mut self.failed) {
                 self.tried.remove(&identity);

@@ -4,20 +4,21 @@
 //! Their order is fixed, so the verdict depends only on the plan.
 
 use crate::differences::{Difference, compare};
-use crate::kinds::{Kind, Order, Role};
+use crate::kinds::{Kind, Order, Role, stall};
 use crate::masks::Relation;
 use crate::recorded_failure::RecordedFailure;
 use crate::references::{Variation, run_control};
+use crate::rows::RowJudge;
 use crate::trial::ACCEPTED;
 use crate::verdict::{describe, describe_order, list_steps};
 use crate::{Class, Experiment, Failure, Masks, Reason, Reply, Runner, Trial, Verdict};
-use crate::{hangs, survey};
+use crate::{background, hangs, survey};
 use squall_config::programs::Config;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Waiver;
 use squall_engine::scenario::tables::Denial;
 use squall_engine::subject::PlanError;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Where a reference has one of these statuses, a request may have any: it may have passed its
@@ -46,25 +47,35 @@ pub fn judge(plan: &Plan, trial: &Trial, run: Runner<'_>) -> Result<Verdict, Pla
     let mut masks = Masks::new(&config.compare.ignore);
     masks.counts_across_reads = experiment.is_revised();
     let own = Experiment { failure: None, ..experiment.clone() };
-    let mut judge = Judge { plan, config, experiment: own, masks, run };
+    let mut judge = Judge { plan, config, experiment: own, masks, run, has_learned: false };
+    let mut trial = trial.clone();
+    background::remove_polls(&judge, &mut trial.steps)?;
+    let trial = &trial;
+    verdict.comparison.steps = list_steps(trial).steps;
+    verdict.comparison.operations = experiment.name();
     match experiment.schedule.role() {
         Role::Survey => survey::evaluate(&mut judge, trial, &mut verdict)?,
-        Role::Experiment(kind) => {
-            judge.decide(kind, trial, &mut verdict)?;
-            if let Some(recorded) = &experiment.failure {
-                recorded.review(&judge, trial, &mut verdict);
-            }
+        Role::Locks => stall::evaluate_survey(trial, &mut verdict),
+        Role::Background => background::evaluate(trial, &mut verdict),
+        Role::Experiment(kind) => judge.decide(kind, trial, &mut verdict)?,
+        Role::Standalone(kind) => {
+            kind.decide(&mut judge, trial, &mut verdict)?;
+            // These kinds compare no data, so their pass counts only as that of a repro.
+            verdict.is_effective |= experiment.failure.is_some();
         }
         Role::Reference(_) => unreachable!("a reference runs only as a control"),
     }
-    verdict.comparison.operations = experiment.name();
+    if let Some(recorded) = &experiment.failure {
+        recorded.review(&judge, trial, &mut verdict);
+    }
     if let Some(Failure { cause, .. }) = &mut verdict.failure
         && experiment.is_revised()
-        && *cause != experiment.name()
+        && *cause != verdict.comparison.operations
     {
-        *cause += &format!("{OPERATIONS_SEPARATOR}{}", experiment.name());
+        *cause += &format!("{OPERATIONS_SEPARATOR}{}", verdict.comparison.operations);
     }
-    Ok(Verdict { masked: [judge.masks.list(), replicas.masked].concat(), ..verdict })
+    verdict.masked = [judge.masks.list(), verdict.masked, replicas.masked].concat();
+    Ok(verdict)
 }
 
 pub(crate) struct Judge<'a> {
@@ -73,6 +84,8 @@ pub(crate) struct Judge<'a> {
     pub(crate) experiment: Experiment,
     pub(crate) masks: Masks,
     run: Runner<'a>,
+    /// Whether every variation has been learned, so that further references need none.
+    has_learned: bool,
 }
 
 /// The reference that is closest to a trial.
@@ -80,29 +93,40 @@ pub(crate) struct Nearest {
     pub(crate) order: Order,
     pub(crate) reference: Arc<Trial>,
     pub(crate) differences: Vec<Difference>,
+    /// A sentence that ends the message about the differences.
+    pub(crate) remark: Option<String>,
 }
 
 /// Returns the replies of a reference for which the trial's status is not allowed.
-fn list_unexpected<'r>(kind: &dyn Kind, trial: &Trial, reference: &'r Trial) -> Vec<&'r Reply> {
+pub(crate) fn list_unexpected<'r>(
+    allows_errors: bool,
+    actual: &BTreeMap<u32, Reply>,
+    reference: &'r BTreeMap<u32, Reply>,
+) -> Vec<&'r Reply> {
     // A 202 that only concurrency causes says that the other request's work is in progress.
-    let is_synchronous = reference.replies.values().all(|reply| reply.status != ACCEPTED);
+    let is_synchronous = reference.values().all(|reply| reply.status != ACCEPTED);
     let is_allowed = |actual: &Reply, expected: &Reply| {
         actual.class == expected.class
-            || actual.class == Class::Unknown && kind.allows_errors()
+            || actual.class == Class::Unknown && allows_errors
             || actual.status == ACCEPTED && is_synchronous
             || GONE.contains(&expected.status)
             || !actual.is_success() && !expected.is_success()
     };
-    let replies = reference.replies.iter();
-    let unexpected = replies.filter(|(client, own)| !is_allowed(&trial.replies[client], own));
+    let unexpected = reference.iter().filter(|(client, own)| !is_allowed(&actual[client], own));
     unexpected.map(|(_, expected)| expected).collect()
 }
 
 impl Nearest {
+    pub(crate) fn new(order: Order, reference: Arc<Trial>) -> Nearest {
+        Nearest { order, reference, differences: Vec::new(), remark: None }
+    }
+
     /// Returns true if the data is equal, and only the reference's own server errors differ.
     fn has_only_errors(&self, kind: &dyn Kind, trial: &Trial) -> bool {
+        let unexpected =
+            list_unexpected(kind.allows_errors(), &trial.replies, &self.reference.replies);
         self.differences.iter().all(Difference::is_status)
-            && list_unexpected(kind, trial, &self.reference).iter().all(|own| own.status >= 500)
+            && unexpected.iter().all(|own| own.status >= 500)
     }
 }
 
@@ -121,6 +145,27 @@ impl Judge<'_> {
         run_control(&variation.to_plan(&self.experiment, order, self.plan), self.run)
     }
 
+    /// Returns the trial of another experiment, unless its run or its setup has failed.
+    pub(crate) fn run_control(
+        &self,
+        experiment: &Experiment,
+    ) -> Result<Option<Arc<Trial>>, PlanError> {
+        run_control(&experiment.to_plan(self.plan), self.run)
+    }
+
+    /// Returns the plain reference that `trial` repeats, if their differences are harmless.
+    pub(crate) fn find_repeated(
+        &self,
+        order: &[u32],
+        variation: &Variation,
+        trial: &Trial,
+    ) -> Result<Option<Arc<Trial>>, PlanError> {
+        if matches!(variation, Variation::Plain | Variation::Paused) {
+            return Ok(None);
+        }
+        Ok(self.reference(order, &Variation::Plain)?.filter(|plain| plain.has_same_classes(trial)))
+    }
+
     /// Runs a reference, and adds what varies in it to the masks.
     pub(crate) fn learn(
         &mut self,
@@ -130,10 +175,7 @@ impl Judge<'_> {
         let Some(trial) = self.reference(order, variation)? else { return Ok(None) };
         if let Some(extended) = trial.other_states.first() {
             self.masks.learn(Relation::Extension(trial.arguments.clone()), &trial.state, extended);
-        } else if !matches!(variation, Variation::Plain | Variation::Paused)
-            && let Some(plain) = self.reference(order, &Variation::Plain)?
-            && plain.has_same_classes(&trial)
-        {
+        } else if let Some(plain) = self.find_repeated(order, variation, &trial)? {
             self.masks.learn(Relation::Repetition, &plain.state, &trial.state);
         }
         Ok(Some(trial))
@@ -152,7 +194,8 @@ impl Judge<'_> {
         trial: &Trial,
         reference: &Trial,
     ) -> Option<Difference> {
-        let is_allowed = list_unexpected(kind, trial, reference).is_empty();
+        let is_allowed =
+            list_unexpected(kind.allows_errors(), &trial.replies, &reference.replies).is_empty();
         let [actual, expected] = [trial, reference].map(|side| {
             Vec::from_iter(side.replies.values().map(Reply::describe_status)).join(" and ")
         });
@@ -160,14 +203,18 @@ impl Judge<'_> {
     }
 
     /// Returns the references in the order in which they are tried.
-    fn list_references(&self, kind: &dyn Kind, trial: &Trial) -> Vec<(Order, Variation)> {
+    pub(crate) fn list_references(
+        &self,
+        kind: &dyn Kind,
+        trial: &Trial,
+    ) -> Vec<(Order, Variation)> {
         let clients = self.experiment.clients();
         let (orders, mut references) = (kind.allowed_orders(clients, trial), Vec::new());
         for order in &orders {
             references.push((order.clone(), Variation::Plain));
             references.push((order.clone(), Variation::Later));
         }
-        if !self.experiment.reads_late {
+        if !self.has_learned {
             for variation in [Variation::Twice, kind.variation(trial), Variation::Reseeded] {
                 references.extend(orders.iter().map(|order| (order.clone(), variation.clone())));
             }
@@ -187,7 +234,7 @@ impl Judge<'_> {
                 is_complete &= variation != Variation::Plain;
                 continue;
             };
-            candidates.push(Nearest { order, reference, differences: Vec::new() });
+            candidates.push(Nearest::new(order, reference));
             // New masks can make an earlier reference match.
             for Nearest { reference, differences, .. } in &mut candidates {
                 *differences = Vec::from_iter(self.compare_statuses(kind, trial, reference));
@@ -211,10 +258,8 @@ impl Judge<'_> {
     /// Repeats the experiment with a wait of `checks.recovers_within` before its reads. All later
     /// references wait as long.
     fn repeat_with_late_reads(&mut self) -> Result<Option<Arc<Trial>>, PlanError> {
-        // The baseline has the ids of what the request deletes.
-        self.learn(&[], &Variation::Twice)?;
-        self.experiment.reads_late = true;
-        run_control(&self.experiment.to_plan(self.plan), self.run)
+        (self.experiment.reads_late, self.has_learned) = (true, true);
+        self.run_control(&self.experiment)
     }
 
     fn decide(
@@ -234,55 +279,90 @@ impl Judge<'_> {
         let (mut nearest, mut late) = (self.find_nearest(kind, trial)?, None);
         let differs = nearest.as_ref().is_some_and(|nearest| !nearest.differences.is_empty());
         if differs && self.experiment.reconnects {
+            // The baseline has the ids of what the request deletes.
+            self.learn(&[], &Variation::Twice)?;
+        }
+        if differs && self.experiment.reads_late {
+            nearest = self.find_nearest(kind, trial)?;
+        } else if differs && self.experiment.reconnects {
             late = self.repeat_with_late_reads()?;
             nearest = match &late {
                 Some(late) => self.find_nearest(kind, late)?,
                 None => None,
             };
         }
-        let Some(nearest) = nearest else {
+        let Some(mut nearest) = nearest else {
             let name = self.experiment.name();
             verdict.undecided = Some(format!("a program failed in a reference run of `{name}`"));
             return Ok(());
         };
-        if !nearest.differences.is_empty() {
-            return self.report(kind, trial, late.as_deref(), nearest, verdict);
+        if nearest.differences.is_empty() {
+            verdict.comparison.excused = kind.list_excused(self, trial, &nearest.reference)?;
+            let vacuity = self.find_vacuity(kind, trial, &nearest.reference)?;
+            verdict.comparison.vacuous = vacuity.map(String::from);
+            verdict.is_effective = vacuity.is_none();
+        } else {
+            let reason = self.classify(kind, late.as_deref().unwrap_or(trial), &mut nearest)?;
+            if late.is_some() {
+                // A witness must be an event of this run.
+                let first = &mut nearest.differences[0];
+                let read = trial.state.values().find(|read| read.request == first.read);
+                first.event = read.and_then(|read| read.event);
+            }
+            self.report(kind, trial, reason, &nearest, verdict)?;
         }
-        verdict.comparison.excused = kind.list_excused(self, trial, &nearest.reference)?;
-        let vacuity = self.find_vacuity(kind, trial, &nearest.reference)?;
-        verdict.comparison.vacuous = vacuity.map(String::from);
-        verdict.is_effective = vacuity.is_none();
+        kind.review(self, trial, &nearest, verdict)?;
+        if verdict.failure.is_none() {
+            self.compare_rows(kind, trial, verdict)?;
+        }
         Ok(())
     }
 
-    /// Fails the verdict of a trial that differs from `nearest`. `late` is its repetition with late
-    /// reads, if that is what differs.
+    fn classify(
+        &self,
+        kind: &dyn Kind,
+        trial: &Trial,
+        nearest: &mut Nearest,
+    ) -> Result<Reason, PlanError> {
+        if self.experiment.is_revised() && nearest.has_only_errors(kind, trial) {
+            return Ok(Reason::Warning(Waiver::SequentialError));
+        }
+        kind.classify(self, trial, nearest)
+    }
+
+    fn compare_rows(
+        &self,
+        kind: &dyn Kind,
+        trial: &Trial,
+        verdict: &mut Verdict,
+    ) -> Result<(), PlanError> {
+        let mut rows = RowJudge::default();
+        if let Some(nearest) = rows.find_difference(self, kind, trial)? {
+            let nearest = Nearest { remark: Some("No read shows this.".to_string()), ..nearest };
+            self.report(kind, trial, Reason::Warning(Waiver::RowsDiffer), &nearest, verdict)?;
+        }
+        verdict.masked = rows.list_masks();
+        Ok(())
+    }
+
+    /// Fails the verdict of a trial that differs from `nearest`.
     fn report(
         &self,
         kind: &dyn Kind,
         trial: &Trial,
-        late: Option<&Trial>,
-        mut nearest: Nearest,
+        reason: Reason,
+        nearest: &Nearest,
         verdict: &mut Verdict,
     ) -> Result<(), PlanError> {
-        let compared = late.unwrap_or(trial);
-        let reason = if self.experiment.is_revised() && nearest.has_only_errors(kind, compared) {
-            Reason::Warning(Waiver::SequentialError)
-        } else {
-            kind.classify(self, compared, &mut nearest)?
-        };
         let excused = kind.list_excused(self, trial, &nearest.reference)?;
-        RecordedFailure::new(reason, excused).with_field(self, &nearest).store_in(verdict);
-        let Nearest { order, mut differences, .. } = nearest;
-        if late.is_some() {
-            // A witness must be an event of this run.
-            let read = trial.state.values().find(|read| read.request == differences[0].read);
-            differences[0].event = read.and_then(|read| read.event);
+        RecordedFailure::new(reason, excused).with_field(self, nearest).store_in(verdict);
+        let Nearest { order, differences, remark, .. } = nearest;
+        let mut sentence = describe(trial, order, &differences[0]);
+        for text in kind.describe(&self.experiment, trial).iter().chain(remark) {
+            sentence += &format!(" {text}");
         }
-        let mut sentence = describe(trial, &order, &differences[0]);
-        sentence.extend(kind.describe(&self.experiment, trial).map(|text| format!(" {text}")));
-        verdict.comparison.sides = ["this run".to_string(), describe_order(&order)];
-        let failure = verdict.fail(reason, sentence, &differences);
+        verdict.comparison.sides = ["this run".to_string(), describe_order(order)];
+        let failure = verdict.fail(reason, sentence, differences);
         failure.witnesses.extend(trial.replies.values().filter_map(|reply| reply.event));
         failure.witnesses.sort();
         Ok(())

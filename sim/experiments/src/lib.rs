@@ -8,7 +8,9 @@
 
 #![allow(missing_docs, reason = "the items are public only for the other crates of squall")]
 
+mod background;
 mod caller;
+mod conflicts;
 mod control_plans;
 #[cfg(feature = "api")]
 pub mod derive;
@@ -25,12 +27,17 @@ mod pairing;
 mod planning;
 mod queue;
 mod recorded_failure;
+mod recovery;
 mod references;
 mod replicas;
 mod requests;
 mod resource;
+mod rows;
+mod screening;
 mod script;
 mod search;
+mod shapes;
+mod sql;
 mod summary;
 mod survey;
 mod system;
@@ -43,7 +50,7 @@ mod variants;
 mod verdict;
 
 pub use control_plans::{REPLACED_SETTINGS, without_faults};
-pub use experiment::{Experiment, Point};
+pub use experiment::{CLIENTS, Experiment, Point};
 pub use history::History;
 pub use judge::judge;
 pub use masks::Masks;
@@ -54,7 +61,7 @@ pub use replicas::learn_replica_fields;
 pub use script::{Task, run_script};
 pub use search::{Lack, Next, Search, Selection, Ticket};
 pub use summary::{Count, Covered, CoveredOperation, Summary};
-pub use system::{Action, Call, CallRecord, Client, NO_SESSION, Step, System, Watch};
+pub use system::{Action, Call, CallRecord, Client, GoServer, NO_SESSION, Step, System, Watch};
 pub use tables::{Row, Table, Tables};
 pub use trial::{Class, Reply, Trial};
 pub use variants::vary;

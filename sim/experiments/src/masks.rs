@@ -229,6 +229,14 @@ impl Masks {
         counts
     }
 
+    /// Counts how often each field occurs.
+    pub(crate) fn count_occurrences(&self, state: &State) -> BTreeMap<String, usize> {
+        let mut successes = state.clone();
+        successes.retain(|_, reply| reply.is_success());
+        let shapes = self.list_contents(&successes).shapes.into_iter();
+        shapes.map(|(field, counts)| (field, counts.values().sum())).collect()
+    }
+
     pub(crate) fn is_masked(&self, field: &str) -> bool {
         self.varying.contains(field) || self.generated.contains(field)
     }

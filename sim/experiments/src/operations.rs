@@ -38,6 +38,11 @@ pub(crate) fn is_ignored_pair(config: &Config, one: &str, other: &str) -> bool {
     pairs.any(|(a, b)| fits(a, one) && fits(b, other) || fits(a, other) && fits(b, one))
 }
 
+/// Returns true if an operation addresses its data by a key of the workload.
+pub(crate) fn has_key(operation: &Declaration) -> bool {
+    operation.model.is_some() || operation.args.values().any(|argument| *argument == Argument::Key)
+}
+
 pub(crate) fn count_choices(operation: &Declaration) -> usize {
     let count = |it: &Argument| if let Argument::Choice(values) = it { values.len() } else { 1 };
     operation.args.values().map(count).max().unwrap_or(1)

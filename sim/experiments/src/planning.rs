@@ -5,6 +5,7 @@ use crate::experiment::{Request, identify};
 use crate::history::Identity;
 use crate::kinds::{Name, Schedule};
 use crate::operations::{is_read, is_write, list_targets, list_usable};
+use crate::screening;
 use crate::survey::Survey;
 use squall_config::programs::Config;
 use squall_engine::scenario::Roster;
@@ -23,25 +24,66 @@ pub(crate) struct Surveyed {
 impl Surveyed {
     /// A plain request that fails alone may still succeed after another.
     pub(crate) fn can_be_paired(&self) -> bool {
-        self.request.is_plain() || !self.survey.changed.is_empty()
+        self.request.is_plain() || self.survey.has_effect()
     }
 }
 
 /// The experiments of a kind run in the order of their stages.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
+    /// An experiment that screening suspects, or a survey that it needs.
+    Suspect,
     /// A write with itself, which needs no survey.
     Twins,
     Survey,
+    FirstScreens,
+    Screens,
+    MoreScreens,
     SameResource,
     SameRead,
+    /// The holds of unrelated requests whose statements conflict.
+    Conflicting,
     FirstFaults,
     Unrelated,
+    /// The holds in which screening has found nothing.
+    Screened,
     MoreHolds,
     /// The pairs of single fields beyond a number that is linear in the fields.
     MoreFields,
     MoreFaults,
+    UnlikelyHolds,
     UnrelatedHolds,
+    RedundantHolds,
+    /// The survey of a request's background work.
+    Background,
+    /// The faults of workers, and of calls to other services.
+    DependencyFaults,
+    MoreDependencyFaults,
+    Bursts,
+    /// The survey of a request's locks.
+    Locks,
+    Stalls,
+    MoreStalls,
+    Idle,
+    /// The other experiments of operations that have already failed in this way.
+    AfterFailure,
+}
+
+/// The operations that a search sends, and its share of the experiments.
+pub(crate) struct Selected<'a> {
+    pub(crate) writes: &'a [String],
+    pub(crate) reads: &'a [String],
+    pub(crate) shard: Option<(u64, u64)>,
+}
+
+impl Selected<'_> {
+    pub(crate) fn is_in_shard(&self, share: u64) -> bool {
+        is_in_shard(self.shard, share)
+    }
+}
+
+pub(crate) fn is_in_shard(shard: Option<(u64, u64)>, share: u64) -> bool {
+    shard.is_none_or(|(index, count)| share % count == index)
 }
 
 /// Another schedule for the requests of an experiment.
@@ -67,11 +109,22 @@ pub(crate) struct Entry {
     pub(crate) rank: usize,
     base: Arc<Experiment>,
     rescheduling: Option<Rescheduling>,
+    /// Identifies this experiment in the results of screening.
+    pub(crate) screening_key: Option<u64>,
+    /// If set, this entry only stands for the experiments that follow from that survey.
+    pub(crate) awaited: Option<Identity>,
 }
 
 impl Entry {
     pub(crate) fn new(stage: Stage, rank: usize, experiment: Experiment) -> Entry {
-        Entry { stage, rank, base: experiment.into(), rescheduling: None }
+        Entry {
+            stage,
+            rank,
+            base: experiment.into(),
+            rescheduling: None,
+            screening_key: None,
+            awaited: None,
+        }
     }
 
     /// Like [`Entry::new`], but shares `base` with other entries, since a pair has dozens of those.
@@ -81,7 +134,23 @@ impl Entry {
         base: &Arc<Experiment>,
         rescheduling: Rescheduling,
     ) -> Entry {
-        Entry { stage, rank, base: base.clone(), rescheduling: Some(rescheduling) }
+        Entry {
+            stage,
+            rank,
+            base: base.clone(),
+            rescheduling: Some(rescheduling),
+            screening_key: None,
+            awaited: None,
+        }
+    }
+
+    pub(crate) fn awaiting(self, survey: Identity) -> Entry {
+        Entry { awaited: Some(survey), ..self }
+    }
+
+    /// Lets screening decide when this pair runs. `held` is the key of the step of a hold.
+    pub(crate) fn screened_as(self, held: Option<u64>) -> Entry {
+        Entry { screening_key: Some(screening::to_key(self.requests(), held)), ..self }
     }
 
     /// Returns the experiment apart from its schedule and the order of its requests.
@@ -89,7 +158,7 @@ impl Entry {
         &self.base
     }
 
-    fn schedule(&self) -> &Schedule {
+    pub(crate) fn schedule(&self) -> &Schedule {
         self.rescheduling.as_ref().map_or(&self.base.schedule, |own| &own.schedule)
     }
 
@@ -108,11 +177,6 @@ impl Entry {
 
     pub(crate) fn identity(&self) -> Identity {
         identify(self.requests(), self.schedule())
-    }
-
-    /// Returns the number that selects a shard. Experiments with the same references share it.
-    pub(crate) fn share(&self) -> u64 {
-        identify(self.base.requests.iter(), &Schedule::Survey)
     }
 
     pub(crate) fn experiment(&self) -> Experiment {
@@ -161,7 +225,8 @@ impl Operations {
 
 pub(crate) struct Planning<'a> {
     pub(crate) operations: &'a Operations,
-    /// The surveys so far. A kind may use only those of its requests' operations and their setup.
+    /// The surveys so far. A kind may use only those of its requests, and the plain requests of their
+    /// operations and their setup. For a rejected request, it may use all of that operation.
     pub(crate) surveyed: &'a [Surveyed],
 }
 
@@ -194,6 +259,10 @@ impl Planning<'_> {
         }
     }
 
+    pub(crate) fn new_standalone(&self, schedule: Schedule) -> Experiment {
+        Experiment::new(Vec::new(), Vec::new(), schedule, Vec::new())
+    }
+
     pub(crate) fn surveys_of(&self, operation: &str) -> impl Iterator<Item = &Surveyed> {
         self.surveyed.iter().filter(move |surveyed| surveyed.request.operation == operation)
     }
@@ -202,23 +271,22 @@ impl Planning<'_> {
         self.reads.clone()
     }
 
-    /// Returns the reads of single resources, and those that the operations or their setup change.
-    /// If the survey has seen no effect of one of the operations, returns every read.
-    pub(crate) fn list_reads(&self, operations: &[&str]) -> Vec<String> {
-        let (config, mut reads) = (&self.config, self.list_all_reads());
-        let has_unknown_effect = |name: &&str| {
-            is_write(config, name) && self.surveys_of(name).all(|own| own.survey.changed.is_empty())
-        };
-        if operations.iter().any(has_unknown_effect) {
-            return reads;
+    /// Returns the reads of single resources, and those that the requests or their setup change. If
+    /// the surveys have seen no effect of a write or its setup, returns every read.
+    pub(crate) fn list_reads(&self, requests: &[&Surveyed]) -> Vec<String> {
+        let (mut reads, mut changed) = (self.list_all_reads(), BTreeSet::new());
+        for surveyed in requests {
+            let operation = &surveyed.request.operation;
+            let setup = self.config.list_setup(&[operation]);
+            let related = setup.iter().chain([operation]).flat_map(|name| self.surveys_of(name));
+            let surveys = related.filter(|other| other.request.is_plain()).chain([*surveyed]);
+            let own = Vec::from_iter(surveys.flat_map(|other| &other.survey.changed));
+            if own.is_empty() && is_write(&self.config, operation) {
+                return reads;
+            }
+            changed.extend(own);
         }
-        let setup = config.list_setup(operations);
-        let involved = operations.iter().copied().chain(setup.iter().map(String::as_str));
-        let surveys = Vec::from_iter(involved.flat_map(|name| self.surveys_of(name)));
-        reads.retain(|read| {
-            self.resource_reads.contains(read)
-                || surveys.iter().any(|surveyed| surveyed.survey.changed.contains(read))
-        });
+        reads.retain(|read| self.resource_reads.contains(read) || changed.contains(read));
         reads
     }
 }

@@ -9,13 +9,31 @@ impl Stage {
     /// affects only the order. Surveys come most often, since all other stages need them.
     fn stride(self) -> u64 {
         match self {
-            Stage::Survey => 1,
+            Stage::Suspect => 0,
+            Stage::Survey | Stage::FirstScreens => 1,
             Stage::Twins | Stage::SameResource => 2,
-            Stage::SameRead | Stage::FirstFaults => 4,
-            Stage::Unrelated => 6,
-            Stage::MoreHolds | Stage::MoreFields => 8,
-            Stage::MoreFaults => 12,
-            Stage::UnrelatedHolds => 16,
+            Stage::SameRead | Stage::Conflicting | Stage::Screens => 4,
+            Stage::FirstFaults | Stage::Unrelated | Stage::Background | Stage::DependencyFaults => {
+                6
+            }
+            Stage::Screened | Stage::MoreHolds | Stage::MoreFields | Stage::Stalls => 8,
+            Stage::MoreFaults | Stage::UnlikelyHolds | Stage::MoreScreens | Stage::Locks => 12,
+            Stage::UnrelatedHolds | Stage::MoreDependencyFaults | Stage::Bursts => 16,
+            Stage::RedundantHolds | Stage::MoreStalls => 24,
+            Stage::AfterFailure => 100,
+            Stage::Idle => 200,
+        }
+    }
+
+    /// Returns the lane of a stage that does not take turns with the rest of its kind.
+    fn lane(self) -> Option<&'static str> {
+        match self {
+            Stage::Suspect => Some("suspects"),
+            Stage::Locks => Some("locks"),
+            Stage::Background => Some("background"),
+            Stage::DependencyFaults | Stage::MoreDependencyFaults => Some("dependencies"),
+            Stage::AfterFailure => Some("failures"),
+            _ => None,
         }
     }
 }
@@ -47,7 +65,7 @@ impl Lane {
 
 #[derive(Default)]
 pub(crate) struct Queue {
-    /// By the key of their kind.
+    /// By the key of their kind, or by [`Stage::lane`].
     lanes: BTreeMap<&'static str, Lane>,
     added: u64,
     /// The virtual time of the latest turn.
@@ -57,7 +75,7 @@ pub(crate) struct Queue {
 impl Queue {
     /// `last_tried` is the latest search that has tried the experiment, or 0.
     pub(crate) fn push(&mut self, identity: Identity, entry: Entry, last_tried: u32) {
-        let lane = self.lanes.entry(entry.kind().key).or_default();
+        let lane = self.lanes.entry(entry.stage.lane().unwrap_or(entry.kind().key)).or_default();
         if lane.entries.is_empty() {
             // A kind that had nothing to run does not catch up on its turns.
             lane.last_turn = self.now;
@@ -68,11 +86,39 @@ impl Queue {
         lane.entries.insert(priority, (identity, entry));
     }
 
-    pub(crate) fn pop(&mut self) -> Option<(Identity, Entry)> {
-        let waiting = self.lanes.values_mut().filter(|lane| !lane.entries.is_empty());
-        let lane = waiting.min_by_key(|lane| lane.next_turn())?;
-        self.now = self.now.max(lane.next_turn()?);
-        lane.last_turn = self.now;
-        lane.entries.pop_first().map(|(_, next)| next)
+    /// Moves the selected experiments to the front.
+    pub(crate) fn promote(&mut self, is_selected: &dyn Fn(Identity, &Entry) -> bool) {
+        let mut selected = Vec::new();
+        for lane in self.lanes.values_mut() {
+            selected.extend(
+                lane.entries.extract_if(.., |_, (identity, entry)| is_selected(*identity, entry)),
+            );
+        }
+        for (priority, (identity, mut entry)) in selected {
+            entry.stage = Stage::Suspect;
+            self.push(identity, entry, priority.last_tried);
+        }
+    }
+
+    /// Returns the next experiment. One for which `reconsider` returns a later stage moves there.
+    pub(crate) fn pop(
+        &mut self,
+        reconsider: &dyn Fn(&Entry) -> Stage,
+    ) -> Option<(Identity, Entry)> {
+        loop {
+            let waiting = self.lanes.values_mut().filter(|lane| !lane.entries.is_empty());
+            let lane = waiting.min_by_key(|lane| lane.next_turn())?;
+            let turn = lane.next_turn()?;
+            let (priority, (identity, mut entry)) = lane.entries.pop_first()?;
+            let stage = reconsider(&entry);
+            if stage > entry.stage {
+                entry.stage = stage;
+                self.push(identity, entry, priority.last_tried);
+                continue;
+            }
+            self.now = self.now.max(turn);
+            lane.last_turn = self.now;
+            return Some((identity, entry));
+        }
     }
 }

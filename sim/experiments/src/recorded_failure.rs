@@ -2,12 +2,13 @@
 //! if it has made the same comparison.
 
 use crate::judge::{Judge, Nearest};
-use crate::{Experiment, Reason, Trial, Verdict};
+use crate::{Experiment, Failure, Reason, Trial, Verdict, rows};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use squall_config::programs::is_default;
 use squall_engine::plan::Plan;
 use squall_engine::run::Outcome;
+use squall_engine::scenario::Waiver;
 use squall_engine::subject::PlanKey;
 
 /// The key of a failure in `Comparison::survey`, which carries it out of the run.
@@ -41,7 +42,9 @@ impl RecordedFailure {
 
     pub(crate) fn with_field(mut self, judge: &Judge<'_>, nearest: &Nearest) -> RecordedFailure {
         let difference = &nearest.differences[0];
-        if !difference.is_status() {
+        if difference.field.starts_with(rows::PREFIX) {
+            self.field = Some(difference.field.clone());
+        } else if !difference.is_status() {
             let fields = judge.masks.list_fields(&nearest.reference.state);
             let mut field = difference.field.as_str();
             while let (false, Some((parent, _))) = (fields.contains(field), field.rsplit_once('/'))
@@ -60,7 +63,12 @@ impl RecordedFailure {
 
     /// Withdraws a verdict that does not show that this failure is gone.
     pub(crate) fn review(&self, judge: &Judge<'_>, trial: &Trial, verdict: &mut Verdict) {
-        if let Some(failure) = &verdict.failure {
+        // Rows can differ for another reason than the failure, such as an audit log.
+        let is_relevant = |failure: &&Failure| {
+            failure.reason != Reason::Warning(Waiver::RowsDiffer)
+                || self.reason == failure.reason.code()
+        };
+        if let Some(failure) = verdict.failure.as_ref().filter(is_relevant) {
             if let Reason::Warning(code) = failure.reason {
                 verdict.is_recorded_warning = code.name() == self.reason;
                 if !verdict.is_recorded_warning && !judge.denies(code) {
@@ -84,6 +92,9 @@ impl RecordedFailure {
     }
 
     fn is_compared(&self, field: &str, judge: &Judge<'_>, trial: &Trial) -> bool {
+        if field.starts_with(rows::PREFIX) {
+            return rows::is_compared(field, &trial.tables, &judge.config.compare.ignore);
+        }
         judge.masks.list_fields(&trial.state).contains(field)
             && !judge.masks.is_skipped(field)
             && (self.was_varying || !judge.masks.is_varying(field))

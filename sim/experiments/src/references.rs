@@ -3,16 +3,20 @@
 use crate::caller::PAUSE;
 use crate::kinds::Schedule;
 use crate::script::{HOLD, Performance, ScriptCaller};
-use crate::{Call, Experiment, Trial};
+use crate::{Action, Call, Experiment, Point, Trial, Watch, background};
 use serde::{Deserialize, Serialize};
 use squall_engine::plan::Plan;
 use squall_engine::subject::PlanError;
+use squall_engine::units::Span;
 use std::sync::Arc;
 
 /// Added to the seed of a reseeded reference. It exceeds the number of seeds that share a boot.
 const SEED_STEP: u64 = 1_024;
 /// Added to the clocks of a reseeded reference: a day, an hour, a minute and a second, in ns.
 const CLOCK_STEP: i64 = 90_061_000_000_000;
+
+/// The time in which a server handles a call.
+const DELIVERY: Span = Span::millis(100);
 
 /// Runs a plan as a control. The result is `None` if the run has ended before its script did. The
 /// judge asks for the same plans again and again, so a runner should cache its results.
@@ -37,6 +41,11 @@ pub(crate) enum Variation {
     RepeatedWrite,
     /// Every replica is read.
     Replicas,
+    /// The run only records the calls that the programs make without requests.
+    Idle,
+    /// The reads do not wait for the request's background work. They follow the reply, or run while
+    /// that work is held at a point: before its call, or if the flag is set, after it.
+    Unfinished(Option<(Point, bool)>),
 }
 
 impl Variation {
@@ -56,8 +65,30 @@ impl Variation {
     }
 
     pub(crate) fn perform(&self, caller: &mut ScriptCaller<'_>, calls: &[Call]) -> Performance {
-        if *self == Variation::Later {
-            caller.wait(PAUSE);
+        match (self, calls) {
+            (Variation::Later, _) => caller.wait(PAUSE),
+            (Variation::Idle, _) => {
+                caller.system.watch(Watch { follows: true, ..Watch::default() });
+                caller.wait(background::IDLE);
+            }
+            (Variation::Unfinished(Some((point, is_delivered))), [call]) => {
+                let (point, holds_response) = (Some(point.clone()), *is_delivered);
+                let watch = Watch {
+                    point,
+                    holds: !holds_response,
+                    holds_response,
+                    follows: true,
+                    ..Watch::default()
+                };
+                caller.send_until(call, watch);
+                if caller.system.is_busy(call.client) {
+                    caller.system.apply(Action::Release);
+                }
+                caller.wait(DELIVERY);
+                let replies = vec![caller.finish(call.client)];
+                return Performance { replies, reached: None, steps: Vec::new() };
+            }
+            _ => {}
         }
         let mut replies = Vec::new();
         for call in calls {

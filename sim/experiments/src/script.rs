@@ -1,16 +1,17 @@
 //! Performs an experiment: the setup, the requests on their schedule, the wait and the reads.
 
 use crate::caller::{Caller, SESSION};
-use crate::experiment::Request;
+use crate::experiment::{Group, Request};
 use crate::kinds::{Role, Schedule};
 use crate::operations::{is_read, list_targets};
+use crate::recovery::{Extension, LONG_WAIT, Later};
 use crate::references::Variation;
 use crate::requests::find_swappable;
 use crate::trial::{ACCEPTED, Key, State, TOO_MANY_REQUESTS};
 use crate::{
     Action, Call, CallRecord, Experiment, Masks, Point, Reply, Step, System, Trial, Watch,
 };
-use crate::{hangs, replicas};
+use crate::{background, hangs, replicas};
 use squall_config::programs::Config;
 use squall_engine::ids::Time;
 use squall_engine::units::Span;
@@ -24,7 +25,7 @@ const RETRIES: u32 = 3;
 const START_MAX: Span = Span::secs(600);
 /// The numbers from which the unique values of the requests and of a repetition begin.
 const REQUEST_NUMBERS: u64 = 500;
-const REPETITION_NUMBERS: u64 = 1_000;
+pub(crate) const REPETITION_NUMBERS: u64 = 1_000;
 /// The [`Request::values`] of the write that is repeated at the end. No other request has them.
 const REPEATED_VALUES: u8 = 2;
 
@@ -57,16 +58,23 @@ impl ScriptCaller<'_> {
         Performance { replies, reached: None, steps: self.system.take_steps() }
     }
 
-    /// Sends a call, and runs until it ends or reaches the watched point. Returns the node at that
-    /// point.
+    /// Sends a call, and runs until it reaches the watched point, or until it and any work that the
+    /// watch follows have ended. Returns the node at that point.
     pub(crate) fn send_until(&mut self, call: &Call, watch: Watch) -> Option<String> {
-        let (system, point) = (&mut *self.system, watch.point.clone());
+        let (system, point, follows) = (&mut *self.system, watch.point.clone(), watch.follows);
         system.watch(watch);
         system.send(call);
         while system.is_busy(call.client) && system.reached().is_none() && system.step(Time::MAX) {}
+        if follows && matches!(point, None | Some(Point::Shape { .. })) {
+            let limit = background::follow_time(self.config);
+            self.wait_while(limit, &|system| system.reached().is_none());
+        }
+        let system = &mut *self.system;
         let node = match point {
             Some(Point::Reply { node }) => Some(node),
-            Some(Point::Call(_) | Point::File { .. }) | None => system.reached(),
+            Some(Point::Call(_) | Point::Shape { .. } | Point::File { .. }) | None => {
+                system.reached()
+            }
         };
         if node.is_none() {
             system.apply(Action::Release);
@@ -94,6 +102,8 @@ pub fn run_script(task: &Task, system: &mut dyn System) -> Trial {
         let recovers_within = task.recovers_within;
         let mut script = Script { caller: &mut caller, experiment, wait, recovers_within };
         trial.setup_error = script.run(&mut trial).err();
+        let server = experiment.requests.first().map(|own| task.config.server_kind(&own.operation));
+        trial.go_server = server.and_then(|kind| caller.system.find_go_server(kind));
     }
     if let Some(masks) = &task.replica_fields {
         trial.replicas = replicas::compare(&mut caller, masks, task.recovers_within);
@@ -101,21 +111,22 @@ pub fn run_script(task: &Task, system: &mut dyn System) -> Trial {
     Trial { arguments: caller.arguments, ..trial }
 }
 
-struct Script<'a, 'c> {
-    caller: &'a mut ScriptCaller<'c>,
-    experiment: &'a Experiment,
-    wait: Span,
+pub(crate) struct Script<'a, 'c> {
+    pub(crate) caller: &'a mut ScriptCaller<'c>,
+    pub(crate) experiment: &'a Experiment,
+    /// The time between the requests and the reads.
+    pub(crate) wait: Span,
     recovers_within: Span,
-}
-
-fn describe_failure(reply: &Reply) -> String {
-    format!("`{}` got {}", reply.request, reply.describe_status())
 }
 
 impl Script<'_, '_> {
     fn run(&mut self, trial: &mut Trial) -> Result<(), String> {
-        let Schedule::Reference(variation) = &self.experiment.schedule else {
-            return self.run_round(trial);
+        let variation = match self.experiment.schedule.role() {
+            Role::Reference(variation) => variation,
+            Role::Standalone(kind) => return kind.run(self, trial),
+            Role::Survey | Role::Background | Role::Locks | Role::Experiment(_) => {
+                return self.run_round(trial);
+            }
         };
         if let Variation::Restarted(node) = variation {
             self.caller.system.apply(Action::Restart(node));
@@ -127,6 +138,7 @@ impl Script<'_, '_> {
             self.caller.keys += 1;
             self.run_round(&mut second)?;
             trial.other_states.push(second.state);
+            trial.extended_tables = Some(second.tables);
         } else if *variation == Variation::Replicas {
             self.caller.wait(self.wait);
             trial.other_states = replicas::read_all(self.caller);
@@ -134,40 +146,135 @@ impl Script<'_, '_> {
         Ok(())
     }
 
-    fn run_round(&mut self, trial: &mut Trial) -> Result<(), String> {
-        let first_number = u64::from(self.caller.keys) * REPETITION_NUMBERS;
-        self.set_up(first_number, trial)?;
-        let mut calls = Vec::new();
-        for request in &self.experiment.requests {
-            calls.push(self.to_call(request.clone(), first_number)?);
+    /// Creates new data, and returns the calls of a group. Earlier data is no longer read.
+    pub(crate) fn prepare_group(&mut self, group: &Group) -> Result<Vec<Call>, Box<Reply>> {
+        self.caller.keys += 1;
+        self.caller.records.retain(|record| record.label.is_empty());
+        self.prepare(&group.setup, &group.requests, &mut Trial::default())
+    }
+
+    fn prepare(
+        &mut self,
+        setup: &[String],
+        requests: &[Request],
+        trial: &mut Trial,
+    ) -> Result<Vec<Call>, Box<Reply>> {
+        self.set_up(setup, trial)?;
+        let calls = requests.iter().map(|request| self.to_call(request.clone()));
+        calls.collect::<Result<_, _>>().map_err(|problem| Reply::unsent(problem).into())
+    }
+
+    /// Sends the only request of a group. Returns its reply, or that of a failed setup.
+    pub(crate) fn send_group(&mut self, group: &Group) -> Reply {
+        match self.prepare_group(group) {
+            Ok(calls) => self.caller.send(&calls[0]),
+            Err(reply) => *reply,
+        }
+    }
+
+    /// Sends valid requests after an experiment, to see whether the service still works.
+    pub(crate) fn send_later_groups(&mut self, groups: &[Group], trial: &mut Trial) {
+        for (index, group) in groups.iter().enumerate() {
+            let operation = &group.requests[0].operation;
+            self.send_later(index, operation, &mut |script| script.send_group(group), trial);
+        }
+    }
+
+    /// Adds a [`Later`] request to the trial. If the run is extended for it, waits for its success.
+    fn send_later(
+        &mut self,
+        index: usize,
+        operation: &str,
+        send: &mut dyn FnMut(&mut Self) -> Reply,
+        trial: &mut Trial,
+    ) {
+        trial.later.push(Later { operation: operation.to_string(), reply: self.insist(send) });
+        if self.experiment.extension == Some(Extension::Request(index)) {
+            trial.delay = self
+                .wait_for_recovery(LONG_WAIT, &mut |script, _| script.insist(send).is_success());
+        }
+    }
+
+    fn first_number(&self) -> u64 {
+        u64::from(self.caller.keys) * REPETITION_NUMBERS
+    }
+
+    /// Returns true if the run has a fault or is the reference of one, under the current rules.
+    fn has_fault_rules(&self) -> bool {
+        self.experiment.reconnects && self.experiment.is_revised()
+    }
+
+    fn perform(&mut self, calls: &[Call]) -> Performance {
+        let follow_time = background::follow_time(self.caller.config);
+        if self.experiment.settles && !self.experiment.setup.is_empty() {
+            self.caller.wait(follow_time);
         }
         self.caller.retries = 0;
-        let performance = match self.experiment.schedule.role() {
-            Role::Survey => {
-                self.caller.send_in_turn(&calls, Watch { lists_files: true, ..Watch::default() })
+        let follow = Watch { follows: true, ..Watch::default() };
+        match self.experiment.schedule.role() {
+            role @ (Role::Survey | Role::Locks) => {
+                let has_locks = matches!(role, Role::Locks);
+                self.caller
+                    .send_in_turn(calls, Watch { lists_files: true, has_locks, ..Watch::default() })
             }
-            Role::Reference(variation) => variation.perform(self.caller, &calls),
-            Role::Experiment(kind) => kind.perform(self.caller, &calls),
-        };
-        trial.reached = performance.reached;
-        trial.steps = performance.steps;
-        for (call, reply) in calls.into_iter().zip(performance.replies) {
-            let label = format!("request {}", first_number + u64::from(call.client));
+            Role::Background => {
+                self.caller.send_until(&calls[0], follow);
+                let replies = vec![self.caller.finish(calls[0].client)];
+                Performance { replies, reached: None, steps: self.caller.system.take_steps() }
+            }
+            Role::Reference(variation) => {
+                if self.has_fault_rules() {
+                    self.caller.system.watch(follow);
+                }
+                variation.perform(self.caller, calls)
+            }
+            Role::Experiment(kind) => kind.perform(self.caller, calls),
+            Role::Standalone(_) => unreachable!("a standalone kind has its own script"),
+        }
+    }
+
+    fn run_round(&mut self, trial: &mut Trial) -> Result<(), String> {
+        let Experiment { setup, requests, schedule, .. } = self.experiment;
+        let calls =
+            self.prepare(setup, requests, trial).map_err(|reply| reply.describe_failure())?;
+        let Performance { replies, reached, steps } = self.perform(&calls);
+        background::count_calls(&steps, &mut trial.calls);
+        trial.reached = reached;
+        if !matches!(schedule, Schedule::Reference(_)) {
+            trial.steps = steps;
+        }
+        for (call, reply) in calls.into_iter().zip(replies) {
+            let label = format!("request {}", self.first_number() + u64::from(call.client));
             self.record_request(call, reply, label, trial);
+        }
+        if matches!(schedule, Schedule::Reference(Variation::Unfinished(_))) {
+            self.read(&mut trial.state, false);
+            return Ok(());
         }
         if !self.experiment.reads.is_empty() {
             self.observe(trial);
         }
-        if let Some(write) = self.choose_repeated_write() {
-            let call = self.to_call(Request { values: REPEATED_VALUES, ..write }, first_number)?;
-            trial.hang = hangs::probe(self.caller, &call, self.recovers_within);
+        if let Some(Extension::Reads(limit)) = self.experiment.extension {
+            trial.delay = self.wait_for_recovery(limit, &mut |script, time| {
+                let mut state = State::new();
+                script.read_and_finish(&mut state);
+                trial.later_states.push((time, state));
+                false
+            });
+        } else if let Some(write) = self.choose_repeated_write() {
+            let call = self.to_call(Request { values: REPEATED_VALUES, ..write })?;
+            if self.has_fault_rules() {
+                self.send_later(0, &call.operation, &mut |script| script.caller.send(&call), trial);
+            } else {
+                trial.hang = hangs::probe(self.caller, &call, self.recovers_within);
+            }
         }
         Ok(())
     }
 
-    fn to_call(&self, request: Request, first_number: u64) -> Result<Call, String> {
+    fn to_call(&self, request: Request) -> Result<Call, String> {
         let Request { operation, client, replica, values, args, body, swaps, .. } = request;
-        let number = first_number + REQUEST_NUMBERS + u64::from(values);
+        let number = self.first_number() + REQUEST_NUMBERS + u64::from(values);
         let call = self.caller.new_call(&operation, number);
         let mut call = self.caller.fill(Call { client, replica, args, body, ..call }, 0)?;
         if swaps && let Some([first, second]) = find_swappable(call.declaration(self.caller.config))
@@ -182,10 +289,10 @@ impl Script<'_, '_> {
     /// Returns the write of the highest client, if this run ends by repeating one.
     fn choose_repeated_write(&self) -> Option<Request> {
         let is_wanted = match self.experiment.schedule.role() {
-            Role::Survey => false,
+            Role::Survey | Role::Background | Role::Locks | Role::Standalone(_) => false,
+            Role::Reference(Variation::Plain) => self.has_fault_rules(),
             Role::Reference(variation) => *variation == Variation::RepeatedWrite,
-            // The repetition with late reads is judged only by its data.
-            Role::Experiment(_) => self.experiment.is_revised() && !self.experiment.reads_late,
+            Role::Experiment(_) => self.experiment.is_revised(),
         };
         if !is_wanted || self.recovers_within == Span::ZERO {
             return None;
@@ -205,9 +312,9 @@ impl Script<'_, '_> {
             })
     }
 
-    fn set_up(&mut self, first_number: u64, trial: &mut Trial) -> Result<(), String> {
-        self.caller.log_in(SESSION).map_err(|reply| describe_failure(&reply))?;
-        for (number, name) in (first_number..).zip(&self.experiment.setup) {
+    fn set_up(&mut self, setup: &[String], trial: &mut Trial) -> Result<(), Box<Reply>> {
+        self.caller.log_in(SESSION)?;
+        for (number, name) in (self.first_number()..).zip(setup) {
             // A request that needs the result of a failed read fails when it is filled in. Other
             // reads only give ids to the final ones.
             let operation = &self.caller.config.operations[name];
@@ -215,11 +322,11 @@ impl Script<'_, '_> {
                 self.experiment.is_revised() && operation.derived && operation.reads();
             let call = match self.caller.fill(self.caller.new_call(name, number), 0) {
                 Err(_) if is_optional => continue,
-                call => call?,
+                call => call.map_err(Reply::unsent)?,
             };
             let reply = self.caller.send(&call);
             if !reply.is_success() && !is_optional {
-                return Err(describe_failure(&reply));
+                return Err(reply.into());
             }
             if reply.status == ACCEPTED && self.experiment.is_revised() {
                 self.caller.wait(self.caller.config.compare.wait.unwrap_or(DEFAULT_WAIT));
@@ -255,22 +362,36 @@ impl Script<'_, '_> {
         self.caller.record(call, &reply, label);
     }
 
-    fn observe(&mut self, trial: &mut Trial) {
-        self.read_and_finish(&mut trial.state);
-        if self.experiment.is_revised() {
-            // A rate limit says nothing about the data.
-            let count = trial.state.len();
-            trial.state.retain(|_, read| read.status != TOO_MANY_REQUESTS);
-            trial.limited_reads = count - trial.state.len();
-        }
+    /// Returns true if a comparison needs the rows of this run.
+    fn reads_rows(&self) -> bool {
+        let Experiment { schedule, requests, reconnects, .. } = self.experiment;
+        self.experiment.is_revised()
+            && *schedule != Schedule::Survey
+            && (*reconnects || !requests.is_empty())
     }
 
-    /// Sends the reads. If there is a `compare.finally`, sends that, and then the reads again.
-    fn read_and_finish(&mut self, state: &mut State) {
+    fn observe(&mut self, trial: &mut Trial) {
+        if self.has_fault_rules() {
+            self.caller.system.watch(Watch { follows: true, ..Watch::default() });
+        }
         if self.experiment.reconnects {
             self.caller.recover();
             self.caller.system.log_out(SESSION);
         }
+        self.caller.wait(self.wait);
+        if self.has_fault_rules() {
+            background::count_calls(&self.caller.system.take_steps(), &mut trial.calls);
+        }
+        // Reads can change rows, such as the time of a token's last use.
+        if self.reads_rows() {
+            trial.tables = self.caller.system.read_tables(None).into();
+        }
+        trial.limited_reads = self.read_and_finish(&mut trial.state);
+    }
+
+    /// Sends the reads. If there is a `compare.finally`, sends that, and then the reads again.
+    /// Returns how many reads are left out, because they stayed rate-limited.
+    fn read_and_finish(&mut self, state: &mut State) -> usize {
         self.read(state, false);
         let (config, count) = (self.caller.config, state.len());
         for name in &config.compare.finally {
@@ -285,12 +406,17 @@ impl Script<'_, '_> {
             }
         }
         if state.len() > count {
+            self.caller.wait(self.wait);
             self.read(state, true);
         }
+        let count = state.len();
+        if self.experiment.is_revised() {
+            state.retain(|_, read| read.status != TOO_MANY_REQUESTS);
+        }
+        count - state.len()
     }
 
     fn read(&mut self, state: &mut State, is_final: bool) {
-        self.caller.wait(self.wait);
         for name in &self.experiment.reads {
             let mut calls = self.caller.list_calls(name);
             // A read can have an effect, so all orders of the requests read in the same order.

@@ -1,15 +1,16 @@
 //! Plans the experiments of a scenario while they run.
 //!
-//! An operation's experiments are planned once it and its setup have been surveyed, and depend on
-//! no other survey. So each is the same whatever the order of the results, the jobs or the shards.
+//! A request's experiments are planned once it and its setup have been surveyed, and depend on no
+//! other survey. So each is the same whatever the order of the results, the jobs or the shards.
 
-use crate::control_plans::without_load;
+use crate::control_plans::to_base;
 use crate::experiment::Request;
 use crate::history::{History, Identity};
-use crate::kinds::{KINDS, Name};
+use crate::kinds::{KINDS, Name, Role, STANDALONE_KINDS, Schedule, list_for_calls, stall};
 use crate::operations::{is_read, is_write, list_usable};
-use crate::planning::{Entry, Operations, Planning, Surveyed};
+use crate::planning::{Entry, Operations, Planning, Selected, Stage, Surveyed, is_in_shard};
 use crate::queue::Queue;
+use crate::screening::Screening;
 use crate::summary::Covered;
 use crate::survey::{self, Survey};
 use crate::{Class, Experiment, Summary};
@@ -23,6 +24,9 @@ use squall_engine::subject::{PlanKey, ProgramPlan};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
 use std::sync::Arc;
+
+/// After this many warnings or one violation, similar experiments run last.
+const WARNINGS_MAX: u32 = 3;
 
 /// Which experiments a search has.
 #[derive(Clone, Debug, Default)]
@@ -72,12 +76,16 @@ struct Planned {
     identity: Identity,
     kind: Name,
     base: Arc<Experiment>,
+    screening_key: Option<u64>,
 }
 
-/// An operation whose experiments have not been planned yet.
+/// A request whose experiments have not been planned yet.
 struct Unplanned {
     name: String,
-    setup: Vec<String>,
+    /// The request's index among the surveys of its operation.
+    index: usize,
+    /// The plain surveys of its operation and its setup, which it needs besides its own.
+    needs: Vec<Identity>,
 }
 
 pub struct Search {
@@ -98,6 +106,10 @@ pub struct Search {
     unplanned: Vec<Unplanned>,
     /// The requests of the operations that have been planned.
     surveyed: Vec<Surveyed>,
+    /// The experiments whose points a further survey will show, with that survey.
+    followed: Vec<(Identity, Arc<Experiment>)>,
+    /// How much each set of operations has failed and warned, in warnings.
+    failures: BTreeMap<String, u32>,
     summary: Summary,
 }
 
@@ -132,7 +144,7 @@ impl Search {
         } else if writes.is_empty() {
             return Err(Lack::Writes);
         }
-        let base = without_load(plan);
+        let base = to_base(plan);
         history.begin(identify_programs(&base, &selection.volatile));
         let roster = Roster::new(&base.cluster, &[]);
         let mut search = Search {
@@ -148,11 +160,14 @@ impl Search {
             open_surveys: BTreeSet::new(),
             unplanned: Vec::new(),
             surveyed: Vec::new(),
+            followed: Vec::new(),
+            failures: BTreeMap::new(),
             summary: Summary::default(),
         };
         search.plan_surveys(&writes, &reads);
         search.plan_repetitions();
         search.plan_surveyed();
+        search.promote_suspects(&search.history.screening.clone());
         Ok(search)
     }
 
@@ -172,11 +187,17 @@ impl Search {
                     entries.extend(surveys);
                 }
             }
-            self.unplanned.push(Unplanned { name: name.clone(), setup });
+            let needs =
+                Vec::from_iter(setup.iter().chain([name]).map(|own| self.surveys[own][0].0));
+            for index in 0..self.surveys[name].len() {
+                self.unplanned.push(Unplanned { name: name.clone(), index, needs: needs.clone() });
+            }
         }
         for kind in KINDS {
             entries.extend(writes.iter().flat_map(|name| (kind.for_operation)(&planning, name)));
         }
+        let selected = Selected { writes, reads, shard: self.shard };
+        entries.extend(STANDALONE_KINDS.iter().flat_map(|kind| (kind.list)(&planning, &selected)));
         self.add(entries);
     }
 
@@ -186,8 +207,9 @@ impl Search {
             if experiment.validate(config, roster).is_err() {
                 self.invalid_findings += 1;
             } else if experiment
-                .requests
+                .list_groups()
                 .iter()
+                .flat_map(|group| &group.requests)
                 .all(|own| self.surveys.contains_key(&own.operation))
             {
                 let volatile = self.operations.volatile.clone();
@@ -197,42 +219,61 @@ impl Search {
     }
 
     fn add(&mut self, entries: Vec<Entry>) {
-        for entry in entries {
-            let (identity, kind) = (entry.identity(), entry.kind());
+        for mut entry in entries {
+            let (identity, kind, base) = (entry.identity(), entry.kind(), entry.base().clone());
+            // Every shard needs the surveys, and standalone kinds choose their own share.
+            let is_shared =
+                matches!(entry.schedule().role(), Role::Survey | Role::Locks | Role::Standalone(_));
+            if !is_shared && self.shard.is_some() && !is_in_shard(self.shard, base.share()) {
+                continue;
+            }
+            if let Some(survey) = entry.awaited {
+                self.followed.push((survey, base));
+                continue;
+            }
             let is_due = if self.history.surveys.contains_key(&identity) {
                 self.history.is_complete
             } else if kind == survey::NAME {
                 self.open_surveys.insert(identity)
-            } else if self.shard.is_some_and(|(index, count)| entry.share() % count != index) {
-                continue;
             } else {
                 self.history.is_complete || !self.history.covers(identity)
             };
-            self.planned.push(Planned { identity, kind, base: entry.base().clone() });
+            if *entry.schedule() == Schedule::Background {
+                self.followed.push((identity, base.clone()));
+            }
+            let screening_key = entry.screening_key;
+            if screening_key.is_some_and(|key| self.history.screening.suspects.contains_key(&key)) {
+                entry.stage = Stage::Suspect;
+            }
+            self.planned.push(Planned { identity, kind, base, screening_key });
             if is_due {
                 self.queue.push(identity, entry, self.history.last_tried(identity));
             }
         }
     }
 
-    /// Plans the experiments of each operation for which the surveys have now ended.
+    /// Returns true if the surveys have ended that the experiments of a request depend on.
+    fn is_surveyed(&self, Unplanned { name, index, needs }: &Unplanned) -> bool {
+        let (surveys, has_ended) = (&self.surveys[name], |own| !self.open_surveys.contains(own));
+        let (identity, _) = &surveys[*index];
+        let is_rejected = |survey: &Survey| survey.class == Class::Rejected;
+        needs.iter().chain([identity]).all(has_ended)
+            && (!self.history.surveys.get(identity).is_some_and(is_rejected)
+                || surveys.iter().all(|(other, _)| has_ended(other)))
+    }
+
+    /// Plans the experiments of each request for which the surveys have now ended.
     fn plan_surveyed(&mut self) {
-        let has_ended = |name: &String| {
-            self.surveys[name].iter().all(|(identity, _)| !self.open_surveys.contains(identity))
-        };
-        let is_ready = |Unplanned { name, setup }: &mut Unplanned| {
-            has_ended(name) && setup.iter().all(has_ended)
-        };
-        let ready = Vec::from_iter(self.unplanned.extract_if(.., is_ready));
+        let unplanned = std::mem::take(&mut self.unplanned).into_iter();
+        let (ready, waiting): (Vec<_>, _) = unplanned.partition(|own| self.is_surveyed(own));
+        self.unplanned = waiting;
         let first_new = self.surveyed.len();
-        for Unplanned { name, .. } in ready {
-            for (index, (identity, request)) in self.surveys[&name].iter().enumerate() {
-                let Some(survey) = self.history.surveys.get(identity).cloned() else { continue };
-                let succeeds = survey.class == Class::Succeeded;
-                let request = Request { succeeds, ..request.clone() };
-                let position = (!is_write(&self.operations.config, &name), name.clone(), index);
-                self.surveyed.push(Surveyed { request, survey, position });
-            }
+        for Unplanned { name, index, .. } in ready {
+            let (identity, request) = &self.surveys[&name][index];
+            let Some(survey) = self.history.surveys.get(identity).cloned() else { continue };
+            let request = Request { succeeds: survey.class == Class::Succeeded, ..request.clone() };
+            let position = (!is_write(&self.operations.config, &name), name, index);
+            self.surveyed.push(Surveyed { request, survey, position });
         }
         let planning = Planning { operations: &self.operations, surveyed: &self.surveyed };
         let mut entries = Vec::new();
@@ -245,6 +286,35 @@ impl Search {
             entries.extend(KINDS.iter().flat_map(|kind| (kind.for_request)(&planning, new)));
         }
         self.add(entries);
+        self.plan_followed();
+    }
+
+    /// Plans the faults and the stalls whose surveys have now ended.
+    fn plan_followed(&mut self) {
+        let planning = Planning { operations: &self.operations, surveyed: &self.surveyed };
+        let mut entries = Vec::new();
+        for (identity, single) in
+            self.followed.extract_if(.., |(own, _)| !self.open_surveys.contains(own))
+        {
+            if let Some(survey) = self.history.surveys.get(&identity) {
+                entries.extend(match single.schedule {
+                    Schedule::Background => list_for_calls(&planning, &single, survey),
+                    _ => stall::list_for_locks(&single, survey),
+                });
+            }
+        }
+        self.add(entries);
+    }
+
+    /// Lets the suspects run next, or else the surveys that they need.
+    fn promote_suspects(&mut self, Screening { suspects, .. }: &Screening) {
+        let surveys = BTreeSet::from_iter(suspects.values().flatten());
+        if !suspects.is_empty() {
+            self.queue.promote(&|identity, entry| {
+                surveys.contains(&identity)
+                    || entry.screening_key.is_some_and(|key| suspects.contains_key(&key))
+            });
+        }
     }
 
     /// Returns the next experiment. The findings of earlier searches come first.
@@ -256,7 +326,7 @@ impl Search {
         });
         match repetition.or_else(|| self.pop_planned()) {
             Some(ticket) => {
-                let plan = ticket.experiment.to_plan(&self.base);
+                let plan = ticket.experiment.to_new_plan(&self.base, &self.operations.config);
                 Next::Run((ticket, plan).into())
             }
             None if self.open_surveys.is_empty() => Next::Done,
@@ -265,8 +335,18 @@ impl Search {
     }
 
     fn pop_planned(&mut self) -> Option<Ticket> {
+        let reconsider = |entry: &Entry| {
+            let has_failed = self.failures.get(&entry.base().name()) >= Some(&WARNINGS_MAX);
+            let is_clean = |key| self.history.screening.clean.contains(&key);
+            match entry.schedule() {
+                schedule if !matches!(schedule.role(), Role::Experiment(_)) => entry.stage,
+                _ if has_failed => Stage::AfterFailure,
+                Schedule::Hold(_) if entry.screening_key.is_some_and(is_clean) => Stage::Screened,
+                _ => entry.stage,
+            }
+        };
         loop {
-            let (identity, entry) = self.queue.pop()?;
+            let (identity, entry) = self.queue.pop(&reconsider)?;
             if self.open_surveys.contains(&identity) || !self.history.has_just_tried(identity) {
                 let experiment = entry.experiment();
                 return Some(Ticket { identity, experiment, is_repetition: false });
@@ -290,7 +370,12 @@ impl Search {
         let Ticket { identity, experiment, is_repetition } = ticket;
         let RunResult { has_passed, violation, comparison, is_effective } = result;
         let has_failed = !has_passed || comparison.warning.is_some();
-        self.summary.add(&experiment.name(), comparison, violation.is_some());
+        let name = match (comparison.operations.as_str(), experiment.schedule.name()) {
+            ("", Some(kind)) if experiment.requests.is_empty() => kind.noun.to_string(),
+            ("", _) => experiment.name(),
+            (operations, _) => operations.to_string(),
+        };
+        self.summary.add(&name, comparison, violation.is_some());
         self.history.add(identity, has_failed);
         self.history.has_compared |= is_effective;
         if is_repetition {
@@ -301,11 +386,15 @@ impl Search {
             let survey = Survey::of_comparison(comparison);
             self.history.surveys.extend(survey.map(|survey| (identity, survey)));
             self.plan_surveyed();
+        } else if let Some(screening) = Screening::of_comparison(comparison) {
+            self.promote_suspects(&screening);
+            self.history.screening.merge(screening);
         }
         if has_failed {
+            let weight = if violation.is_some() { WARNINGS_MAX } else { 1 };
+            *self.failures.entry(experiment.name()).or_default() += weight;
             let field = comparison.differences.first().map(|[field, ..]| field);
-            let group =
-                serde_json::json!([violation, comparison.warning, field, experiment.name()]);
+            let group = serde_json::json!([violation, comparison.warning, field, name]);
             let key = format!("{:016x}", hash(&group.to_string()));
             self.history.findings.entry(key).or_insert(experiment);
         }
@@ -330,8 +419,15 @@ impl Search {
         history
     }
 
+    fn count_only_screened(&self) -> u64 {
+        let screening = &self.history.screening;
+        let finished = self.planned.iter().filter(|planned| self.history.covers(planned.identity));
+        let keys = finished.filter_map(|planned| planned.screening_key);
+        screening.count().saturating_sub(keys.filter(|key| screening.has(*key)).count()) as u64
+    }
+
     pub fn summary(&self) -> Summary {
-        let mut summary = self.summary.clone();
+        let mut summary = Summary { screened: self.count_only_screened(), ..self.summary.clone() };
         for Planned { identity, kind, .. } in &self.planned {
             summary.counts.of(*kind).add(self.history.covers(*identity));
         }
@@ -343,6 +439,7 @@ impl Search {
         let mut covered = Covered {
             is_surveyed: self.open_surveys.is_empty(),
             has_compared: self.history.has_compared,
+            screened: self.count_only_screened(),
             ..Covered::default()
         };
         for (name, surveys) in &self.surveys {
@@ -350,8 +447,8 @@ impl Search {
             let is_open = surveys.iter().any(|(own, _)| self.open_surveys.contains(own));
             covered.add_operation(name, is_write(&self.operations.config, name), results, is_open);
         }
-        for Planned { identity, kind, base } in &self.planned {
-            if *kind != survey::NAME {
+        for Planned { identity, kind, base, .. } in &self.planned {
+            if *kind != survey::NAME && !matches!(base.schedule, Schedule::Screen(_)) {
                 let is_done = self.history.covers(*identity);
                 covered.earlier += u64::from(is_done && !self.history.has_just_tried(*identity));
                 covered.add_experiment(*kind, base, is_done);

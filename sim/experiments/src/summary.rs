@@ -1,6 +1,6 @@
 //! Counts what a search has covered.
 
-use crate::kinds::{KINDS, Name};
+use crate::kinds::{KINDS, Name, STANDALONE_KINDS};
 use crate::survey::{self, Survey};
 use crate::{Class, Experiment};
 use serde::ser::{Serialize, SerializeMap, Serializer};
@@ -14,12 +14,16 @@ type Notes = BTreeMap<String, BTreeSet<String>>;
 pub struct Summary {
     #[serde(flatten)]
     pub counts: Counts,
+    /// How many pairs and holds have been screened, but have had no run of their own.
+    pub screened: u64,
     pub vacuous_runs: u64,
     pub vacuous: Notes,
     pub excused: Notes,
     /// By field, the experiments that failed, and those that only warned.
     pub failed: Notes,
     pub warned: Notes,
+    /// Facts about the programs that are no findings.
+    pub notes: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
@@ -46,6 +50,7 @@ pub struct Counts(Vec<(Name, Count)>);
 impl Default for Counts {
     fn default() -> Counts {
         let names = [survey::NAME].into_iter().chain(KINDS.iter().map(|kind| (kind.name)()));
+        let names = names.chain(STANDALONE_KINDS.iter().map(|kind| (kind.name)()));
         Counts(names.map(|name| (name, Count::default())).collect())
     }
 }
@@ -78,6 +83,7 @@ impl Summary {
         let add_note = |notes: &mut Notes, note: &String| {
             notes.entry(note.clone()).or_default().insert(operations.to_string());
         };
+        self.notes.extend(comparison.notes.iter().cloned());
         if let Some(reason) = &comparison.vacuous {
             self.vacuous_runs += 1;
             add_note(&mut self.vacuous, reason);
@@ -95,11 +101,13 @@ impl Summary {
 #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 #[serde(default)]
 pub struct Covered {
-    /// By kind, such as `holds`. Surveys do not count.
+    /// By kind, such as `holds`. Surveys and screening runs do not count.
     pub experiments: BTreeMap<String, Count>,
     pub operations: BTreeMap<String, CoveredOperation>,
     /// How many of the finished experiments ran only in earlier searches.
     pub earlier: u64,
+    /// How many pairs and holds have been screened, but have had no run of their own.
+    pub screened: u64,
     /// Whether all surveys have ended, so that no more experiments will be planned.
     pub is_surveyed: bool,
     /// Whether any experiment could have failed.
@@ -171,6 +179,7 @@ impl Covered {
             merge_counts(&mut operation.experiments, &more.experiments);
         }
         self.earlier = self.earlier.saturating_add(other.earlier);
+        self.screened = self.screened.saturating_add(other.screened);
         self.is_surveyed &= other.is_surveyed;
         self.has_compared |= other.has_compared;
     }

@@ -1,12 +1,14 @@
 //! Sends a request alone, to find the reads that it changes and the points at which it can be held
 //! or disturbed.
 
+use crate::background::DownstreamCall;
+use crate::conflicts::{self, Access};
 use crate::judge::Judge;
 use crate::kinds::{Name, Schedule};
 use crate::operations::is_write;
 use crate::planning::{Entry, Planning, Stage};
 use crate::references::Variation;
-use crate::{Class, Point, Trial, Verdict, requests};
+use crate::{Class, Point, Step, Trial, Verdict, requests};
 use serde::{Deserialize, Serialize};
 use squall_engine::sim::Comparison;
 use squall_engine::subject::PlanError;
@@ -35,6 +37,7 @@ const WRITES: [&str; 13] = [
 
 /// What a request does when it is sent alone.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Survey {
     pub(crate) class: Class,
     /// The reads whose responses the request changes.
@@ -42,9 +45,14 @@ pub(crate) struct Survey {
     /// Calls come before file operations, and later ones first: writes follow checks.
     pub(crate) points: Vec<Point>,
     /// The file locks before the last write, later ones first. Only holds use them.
-    locks: Vec<Point>,
+    pub(crate) locks: Vec<Point>,
     /// The nodes that get the request or its calls.
     pub(crate) nodes: BTreeSet<String>,
+    /// What the steps read and write, in their order.
+    pub(crate) accesses: Vec<Access>,
+    pub(crate) has_go_server: bool,
+    /// The only result of a background survey, besides the class.
+    pub(crate) calls: Vec<DownstreamCall>,
 }
 
 /// Lists the surveys of an operation: its valid requests, and one that is likely to be rejected.
@@ -78,15 +86,23 @@ pub(crate) fn evaluate(
         judge.learn(&[], &Variation::Later)?;
         changed = judge.list_changed(trial)?;
     }
-    verdict.comparison.survey = serde_json::json!(Survey::new(trial, changed));
+    if trial.go_server.is_some_and(|server| !server.has_race_detector) {
+        let kind = judge.config.server_kind(&judge.experiment.requests[0].operation);
+        let note =
+            format!("build `{kind}` with `go build -race` to also find the races that use no lock");
+        verdict.comparison.notes.push(note);
+    }
+    let (class, has_go_server) = (reply.class, trial.go_server.is_some());
+    let survey = Survey { class, changed, has_go_server, ..Survey::of_steps(&trial.steps) };
+    verdict.comparison.survey = serde_json::json!(survey);
     Ok(())
 }
 
 impl Survey {
-    fn new(trial: &Trial, changed: BTreeSet<String>) -> Survey {
+    pub(crate) fn of_steps(steps: &[Step]) -> Survey {
         let (mut calls, mut writes, mut nodes) = (Vec::new(), Vec::new(), BTreeSet::new());
         let (mut locks, mut later_locks, mut previous) = (Vec::new(), Vec::new(), None);
-        for step in &trial.steps {
+        for step in steps {
             let syscall = step.syscall.as_deref();
             match syscall {
                 None => {
@@ -106,19 +122,33 @@ impl Survey {
         }
         let points = writes.into_iter().chain(calls).rev().take(POINTS_MAX).collect();
         locks.reverse();
-        Survey { class: trial.replies[&0].class, changed, points, locks, nodes }
+        locks.truncate(POINTS_MAX / 2);
+        let mut survey = Survey { points, locks, nodes, ..Survey::default() };
+        let mut accesses = conflicts::list_accesses(steps);
+        conflicts::trim(&mut accesses, &survey.list_holds());
+        survey.accesses = accesses;
+        survey
+    }
+
+    pub(crate) fn writes_tables(&self) -> bool {
+        self.accesses.iter().any(|access| access.written_tables().next().is_some())
+    }
+
+    /// Returns true if a read or a statement shows that the request changes data.
+    pub(crate) fn has_effect(&self) -> bool {
+        !self.changed.is_empty() || self.class == Class::Succeeded && self.writes_tables()
     }
 
     /// Returns the survey that [`evaluate`] has stored. An outcome has it as JSON, because outcomes
     /// also come from other processes, and the engine cannot name this type.
     pub(crate) fn of_comparison(comparison: &Comparison) -> Option<Survey> {
-        Survey::deserialize(&comparison.survey).ok()
+        Option::deserialize(&comparison.survey).ok()?
     }
 
     /// Returns the points of holds, in the order in which they are tried.
     pub(crate) fn list_holds(&self) -> Vec<Point> {
         let call_count = self.points.partition_point(|point| matches!(point, Point::Call(_)));
         let (calls, writes) = self.points.split_at(call_count);
-        [calls, &self.locks[..self.locks.len().min(POINTS_MAX / 2)], writes].concat()
+        [calls, &self.locks, writes].concat()
     }
 }

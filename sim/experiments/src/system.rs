@@ -34,11 +34,15 @@ pub trait System: Client {
     /// Returns the index and the name of each node of a kind that is not down for good.
     fn replicas(&self, kind: &str) -> Vec<(usize, String)>;
     fn is_starting(&self) -> bool;
+    fn find_go_server(&self, kind: &str) -> Option<GoServer>;
 
     /// Starts to record the steps of the requests that follow.
     fn watch(&mut self, watch: Watch);
     /// Returns the node that has reached the watched point.
     fn reached(&self) -> Option<String>;
+    /// Returns true if the caller whose response is withheld has closed the connection, or has made
+    /// the call again.
+    fn has_given_up(&self) -> bool;
     fn apply(&mut self, action: Action<'_>);
     /// Stops recording, and returns the steps.
     fn take_steps(&mut self) -> Vec<Step>;
@@ -47,6 +51,12 @@ pub trait System: Client {
     fn read_tables(&mut self, _only: Option<&BTreeSet<String>>) -> Tables {
         Tables::default()
     }
+}
+
+/// A server that is a Go program.
+#[derive(Clone, Copy, Debug)]
+pub struct GoServer {
+    pub has_race_detector: bool,
 }
 
 /// What a script does once a request has reached the watched point.
@@ -58,6 +68,14 @@ pub enum Action<'a> {
     Reset,
     /// Kills this node, and starts it again after a moment.
     Restart(&'a str),
+    /// Discards the held call, and resets its connection.
+    Discard,
+    /// Discards the held HTTP call, and responds to it with the status 503.
+    Refuse,
+    /// Closes the connections of this client. Its call then ends at its timeout.
+    HangUp(u32),
+    Pause(&'a str),
+    Resume(&'a str),
 }
 
 #[derive(Clone, Debug, Default)]
@@ -65,8 +83,14 @@ pub struct Watch {
     pub point: Option<Point>,
     /// Whether the call at `point` is withheld. A thread always stalls at a file operation.
     pub holds: bool,
+    /// Whether the response to the call at `point` is withheld.
+    pub holds_response: bool,
+    /// Whether calls are also recorded while no request is in progress.
+    pub follows: bool,
     /// Whether the file operations of all nodes are recorded.
     pub lists_files: bool,
+    /// Whether the locks in a Go program's own code take the place of the file operations.
+    pub has_locks: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -111,6 +135,12 @@ pub struct Step {
     pub point: Option<Point>,
     /// The node that gets the call, or that has the file.
     pub node: String,
+    /// The node that makes the call.
+    pub caller: String,
+    /// Whether this step is the watched point.
+    pub is_reached: bool,
+    /// Whether this step is a call while no request is in progress.
+    pub is_background: bool,
     /// The name of a file operation's syscall.
     pub syscall: Option<String>,
     pub text: String,

@@ -1,14 +1,18 @@
 //! What a script has observed in one run.
 
+use crate::background::CallCount;
 use crate::hangs::Hang;
 use crate::kinds::Order;
-use crate::{CallRecord, Step, Verdict};
+use crate::recovery::{Delay, Later};
+use crate::screening::Screening;
+use crate::{CallRecord, GoServer, Step, Tables, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use squall_config::programs::{ETAG, select_result};
 use squall_engine::ids::EventId;
 use squall_engine::units::Span;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The status of a request whose work may still be in progress.
 pub(crate) const ACCEPTED: u16 = 202;
@@ -64,6 +68,23 @@ impl Reply {
         self.class == Class::Succeeded
     }
 
+    pub(crate) fn was_sent(&self) -> bool {
+        !self.request.is_empty()
+    }
+
+    /// Returns true for a request that has ended without a result or a status.
+    pub(crate) fn is_unanswered(&self) -> bool {
+        self.was_sent() && self.class == Class::Unknown && self.status == 0
+    }
+
+    pub(crate) fn describe_failure(&self) -> String {
+        if self.was_sent() {
+            format!("`{}` got {}", self.request, self.describe_status())
+        } else {
+            self.summary.clone()
+        }
+    }
+
     /// Returns the value that comparisons use.
     pub(crate) fn value(&self) -> &Value {
         self.answer.as_ref().unwrap_or(&self.body)
@@ -105,6 +126,21 @@ pub struct Trial {
     pub(crate) state: State,
     /// The state after a repetition with new data, or the states of the replicas.
     pub(crate) other_states: Vec<State>,
+    /// The rows before the reads, and those after a repetition with new data.
+    pub(crate) tables: Arc<Tables>,
+    pub(crate) extended_tables: Option<Arc<Tables>>,
+    /// The calls up to the reads that follow a fault, by their shapes.
+    pub(crate) calls: BTreeMap<String, CallCount>,
+    /// The valid requests that follow a fault, a burst or an idle period.
+    pub(crate) later: Vec<Later>,
+    /// The states during a long wait for a recovery, with their times, and the result of that wait.
+    pub(crate) later_states: Vec<(Span, State)>,
+    pub(crate) delay: Delay,
+    pub(crate) burst: Vec<Later>,
+    pub(crate) idle_time: Span,
+    /// The server of the first request, if it is a Go program.
+    pub(crate) go_server: Option<GoServer>,
+    pub(crate) screening: Screening,
     /// The values that squall has chosen for arguments.
     pub(crate) arguments: BTreeSet<String>,
     /// The labels of the first request, and of the calls whose resources it addresses.
@@ -120,10 +156,15 @@ pub struct Trial {
 }
 
 impl Trial {
-    /// Returns the size of the JSON of the responses to the reads, in bytes.
+    /// Estimates the size of the responses to the reads and of the rows, in bytes.
     pub fn size(&self) -> usize {
-        let states = self.other_states.iter().chain([&self.state]);
-        states.flat_map(State::values).map(|reply| reply.body.to_string().len()).sum()
+        const VALUE_SIZE: usize = 96;
+        let later = self.later_states.iter().map(|(_, state)| state);
+        let states = self.other_states.iter().chain([&self.state]).chain(later);
+        let bodies = states.flat_map(State::values).map(|reply| reply.body.to_string().len());
+        let databases = self.extended_tables.iter().chain([&self.tables]);
+        let rows = databases.flat_map(|own| own.by_name.values()).flat_map(|table| &table.rows);
+        bodies.chain(rows.map(|row| row.len() * VALUE_SIZE)).sum()
     }
 
     pub(crate) fn has_same_classes(&self, other: &Trial) -> bool {

@@ -2,7 +2,7 @@
 
 use crate::Experiment;
 use crate::experiment::Request;
-use crate::kinds::{Role, Schedule};
+use crate::kinds::Role;
 use crate::recorded_failure::RecordedFailure;
 use crate::survey::Survey;
 use squall_config::programs::Config;
@@ -22,20 +22,21 @@ pub fn vary(
     let field = field.filter(|field| !own.is_revised() && *field != own.name());
     own.failure.get_or_insert(RecordedFailure::of_field(field));
     run(own.to_plan(plan))?;
+    let Role::Experiment(kind) = own.schedule.role() else { return Some(()) };
     let mut surveys = Vec::new();
     for request in &own.requests {
         let survey = Experiment {
             setup: config.list_setup(&[&request.operation]),
             requests: vec![Request { client: 0, ..request.clone() }],
-            schedule: Schedule::Survey,
+            schedule: kind.survey_schedule(&own),
             reads: Vec::new(),
+            reads_late: false,
             failure: None,
             ..own.clone()
         };
         let comparison = run(survey.to_plan(plan))?.stats.observations().comparison?;
         surveys.push(Survey::of_comparison(&comparison)?);
     }
-    let Role::Experiment(kind) = own.schedule.role() else { return Some(()) };
     for variant in kind.list_variants(&own, &surveys) {
         if variant != own {
             run(variant.to_plan(plan))?;

@@ -1,7 +1,7 @@
 //! The result of a comparison, and its wording.
 
 use crate::differences::Difference;
-use crate::{Point, Step, Trial};
+use crate::{Point, Step, Trial, rows};
 use squall_engine::ids::EventId;
 use squall_engine::scenario::Waiver;
 use squall_engine::sim::Comparison;
@@ -61,7 +61,7 @@ impl Verdict {
         let to_row = |Difference { field, actual, expected, .. }| [field, actual, expected];
         let shown = differences.iter().take(DIFFERENCES_MAX).cloned();
         self.comparison.differences = shown.map(to_row).collect();
-        self.is_effective = true;
+        (self.is_effective, self.comparison.vacuous) = (true, None);
         let Difference { field, event, .. } = &differences[0];
         let witnesses = Vec::from_iter(*event);
         self.failure.insert(Failure { reason, cause: field.clone(), sentence, witnesses })
@@ -70,8 +70,18 @@ impl Verdict {
 
 impl Difference {
     pub(crate) fn describe(&self) -> String {
+        let is_row = self.field.starts_with(rows::PREFIX);
         match self.pointer() {
+            "" if is_row => format!("{} has {}", self.read, self.actual),
             "" => format!("`{}` gets {}", self.read, self.actual),
+            pointer if is_row => {
+                format!(
+                    "{} has {} in `{}`",
+                    self.read,
+                    self.actual,
+                    pointer.trim_start_matches("/*/")
+                )
+            }
             pointer => format!("`{}` has {} in `{pointer}`", self.read, self.actual),
         }
     }
@@ -80,6 +90,9 @@ impl Difference {
 impl Step {
     fn describe(&self) -> String {
         match self.point {
+            Some(Point::Call(_)) if self.is_background => {
+                format!("from {} to {}: {}", self.caller, self.node, self.text)
+            }
             Some(Point::Call(_)) => format!("to {}: {}", self.node, self.text),
             Some(Point::File { .. }) => format!("on {}: {}", self.node, self.text),
             _ => self.text.clone(),
@@ -107,7 +120,15 @@ pub(crate) fn list_steps(trial: &Trial) -> Comparison {
     let mut steps = Vec::from_iter(trial.steps.iter().map(to_row));
     steps.dedup_by(|step, previous| step == previous && matches!(step, (Some(_), _)));
     steps.drain(..steps.len().saturating_sub(STEPS_MAX));
-    Comparison { requests: requests.collect(), steps, ..Comparison::default() }
+    let mut notes = trial.tables.problems.clone();
+    for Step { caller, node, .. } in trial.steps.iter().filter(|step| step.is_encrypted) {
+        let note = format!(
+            "the calls from {caller} to {node} are encrypted, so their holds are not ordered by \
+             conflicts, their background work gets no faults, and no call gets a 503"
+        );
+        notes.extend((!notes.contains(&note)).then_some(note));
+    }
+    Comparison { requests: requests.collect(), steps, notes, ..Comparison::default() }
 }
 
 pub(crate) fn describe_replies(trial: &Trial) -> String {

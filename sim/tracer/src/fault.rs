@@ -42,6 +42,10 @@ pub enum SyscallClass {
     Sync,
     /// Connecting, accepting, sending or receiving on a network socket.
     Network,
+    /// No syscall, but a synchronisation site in the main module of a Go program. The stall ends by
+    /// itself.
+    #[doc(hidden)]
+    Lock,
 }
 
 /// Damage to one file of a node that is down.

@@ -856,6 +856,9 @@ pub struct Response {
     /// Whether a program has started an Antithesis SDK, but the tracer has received no output from
     /// that SDK. This can become false again, because an SDK's first output takes a moment.
     pub has_unread_sdk: bool,
+    /// If a Go program has begun to listen on a TCP port: whether it has the race detector.
+    #[doc(hidden)]
+    pub go_server: Option<bool>,
     /// The size in bytes of a new copy of a node, or `None` if the node could not be copied. After
     /// [`SnapshotRequest::EndRun`], the resident memory of the tracer itself.
     pub(crate) memory: Option<u64>,

@@ -26,6 +26,8 @@ pub(crate) struct TestResult {
     pub(crate) excused: BTreeMap<String, BTreeSet<String>>,
     /// The operations of the experiments that have failed, by the field that differs.
     pub(crate) failed: BTreeMap<String, BTreeSet<String>>,
+    /// Facts about the programs that are no findings.
+    pub(crate) notes: BTreeSet<String>,
     /// Whether the first of the summary's lanes has experiments. The last one has the seeds.
     pub(crate) has_experiments: bool,
     /// Whether the time ended before the operations were derived.

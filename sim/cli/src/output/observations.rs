@@ -114,6 +114,11 @@ fn format_comparison(totals: &ObservationTotals, paint: OutputStyle) -> Vec<Stri
         format_rollout(totals, paint),
         format_row("masked", &masked, paint),
         format_row("excused", &comparison.excused, paint),
+        comparison
+            .notes
+            .iter()
+            .flat_map(|note| format_paragraph("note", &to_single_line(note), paint))
+            .collect(),
         format_paragraph(
             "vacuous",
             &to_single_line(&comparison.vacuous.unwrap_or_default()),

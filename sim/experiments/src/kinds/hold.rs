@@ -1,11 +1,12 @@
 //! Holds one request at a point while another runs. The result must be that of one of their orders.
 
 use super::{Kind, Name, Order, Schedule, Simultaneous};
+use crate::conflicts::{Promise, RankedHold};
 use crate::differences::shorten;
 use crate::judge::{Judge, Nearest};
 use crate::planning::{Entry, Planning, Rescheduling, Stage, Surveyed};
 use crate::script::{HOLD, Performance, ScriptCaller};
-use crate::survey::{POINTS_MAX, Survey};
+use crate::survey::Survey;
 use crate::verdict::letter;
 use crate::{Action, Call, Experiment, Point, Reason, Trial, Watch, pairing};
 use serde::{Deserialize, Serialize};
@@ -17,23 +18,70 @@ const EARLY_TRIES: usize = 5;
 
 /// The point at which the experiment's first request is held.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Hold(Point);
+pub(crate) struct Hold(pub(crate) Point);
 
-impl Hold {
-    /// Returns the holds of a pair, given the points of each request. They alternate between the
-    /// requests.
-    pub(super) fn list(points: [Vec<Point>; 2]) -> Vec<Rescheduling> {
-        let mut holds = Vec::new();
-        for index in 0..POINTS_MAX {
-            for (first, points) in points.iter().enumerate() {
-                if let Some(point) = points.get(index) {
-                    let schedule = Schedule::Hold(Hold(point.clone()));
-                    holds.push(Rescheduling { first, schedule });
-                }
+/// A hold of one of a pair's requests.
+pub(super) struct PairHold {
+    pub(super) rescheduling: Rescheduling,
+    promise: Promise,
+    /// The key of the held step.
+    step: u64,
+}
+
+/// Returns the holds of a pair, the most promising first. Equally promising ones alternate between
+/// the requests. Of twins, only the first is held.
+pub(super) fn list(surveys: [&Survey; 2], are_twins: bool) -> Vec<PairHold> {
+    let mut ranked = Vec::new();
+    for first in 0..if are_twins { 1 } else { 2 } {
+        let holds = surveys[first].rank_holds(surveys[1 - first]);
+        for equals in holds.chunk_by(|one, other| one.promise == other.promise) {
+            for (rank, RankedHold { access, promise }) in equals.iter().enumerate() {
+                let rescheduling =
+                    Rescheduling { first, schedule: Schedule::Hold(Hold(access.point.clone())) };
+                ranked.push((rank, PairHold { rescheduling, promise: *promise, step: access.key }));
             }
         }
-        holds
     }
+    ranked.sort_by_key(|(rank, hold)| (hold.promise, *rank));
+    ranked.into_iter().map(|(_, hold)| hold).collect()
+}
+
+/// Returns the stage of the hold at `rank`, given the stage of its pair's first try.
+fn choose_stage(first_stage: Stage, promise: Promise, rank: usize) -> Stage {
+    let is_early = rank < EARLY_TRIES;
+    match (promise, first_stage) {
+        (Promise::Redundant, _) => Stage::RedundantHolds,
+        (Promise::StaleRead, Stage::Unrelated) if is_early => Stage::Conflicting,
+        (_, Stage::Unrelated) => Stage::UnrelatedHolds,
+        (Promise::Unlikely, _) => Stage::UnlikelyHolds,
+        _ if is_early => first_stage,
+        _ => first_stage.max(Stage::MoreHolds),
+    }
+}
+
+/// Holds the first call at the watched point, while the second one runs.
+pub(super) fn hold_first(
+    caller: &mut ScriptCaller<'_>,
+    calls: &[Call],
+    watch: Watch,
+) -> Performance {
+    let (held, other) = (&calls[0], &calls[1]);
+    let reached = caller.send_until(held, Watch { holds: true, ..watch });
+    caller.system.send(other);
+    caller.wait_while(HOLD, &|system| system.is_busy(other.client));
+    caller.system.apply(Action::Release);
+    let replies = calls.iter().map(|call| caller.finish(call.client)).collect();
+    Performance { replies, reached, steps: caller.system.take_steps() }
+}
+
+/// Names the steps around the point that a trial has reached.
+pub(super) fn describe_place(trial: &Trial) -> Option<String> {
+    let points = Vec::from_iter(trial.steps.iter().filter(|step| step.point.is_some()));
+    let quote = |index: usize| format!("`{}`", shorten(&points[index].text));
+    Some(match points.iter().position(|step| step.is_reached)? {
+        0 => format!("before {}", quote(0)),
+        index => format!("between {} and {}", quote(index - 1), quote(index)),
+    })
 }
 
 impl Kind for Hold {
@@ -44,19 +92,14 @@ impl Kind for Hold {
     fn list_for_pair(planning: &Planning<'_>, pair @ [one, other]: [&Surveyed; 2]) -> Vec<Entry> {
         let Some(first_stage) = pairing::relate(planning, pair) else { return Vec::new() };
         let requests = [&one.request, &other.request];
-        let other_points =
-            if one.request == other.request { Vec::new() } else { other.survey.list_holds() };
-        let holds = Hold::list([one.survey.list_holds(), other_points]);
-        let reads = planning.list_reads(&requests.map(|request| request.operation.as_str()));
+        let holds = list([&one.survey, &other.survey], one.request == other.request);
+        let reads = planning.list_reads(&pair);
         let mut entries = Vec::new();
         for pair in pairing::list_pairs(planning, requests, &reads).into_iter().map(Arc::new) {
             for (rank, hold) in (1..).zip(&holds) {
-                let stage = match first_stage {
-                    Stage::Unrelated => Stage::UnrelatedHolds,
-                    _ if rank >= EARLY_TRIES => first_stage.max(Stage::MoreHolds),
-                    _ => first_stage,
-                };
-                entries.push(Entry::rescheduled(stage, rank, &pair, hold.clone()));
+                let stage = choose_stage(first_stage, hold.promise, rank);
+                let entry = Entry::rescheduled(stage, rank, &pair, hold.rescheduling.clone());
+                entries.push(entry.screened_as(Some(hold.step)));
             }
         }
         entries
@@ -71,14 +114,7 @@ impl Kind for Hold {
     }
 
     fn perform(&self, caller: &mut ScriptCaller<'_>, calls: &[Call]) -> Performance {
-        let (held, other) = (&calls[0], &calls[1]);
-        let watch = Watch { point: self.point().cloned(), holds: true, lists_files: false };
-        let reached = caller.send_until(held, watch);
-        caller.system.send(other);
-        caller.wait_while(HOLD, &|system| system.is_busy(other.client));
-        caller.system.apply(Action::Release);
-        let replies = calls.iter().map(|call| caller.finish(call.client)).collect();
-        Performance { replies, reached, steps: caller.system.take_steps() }
+        hold_first(caller, calls, Watch { point: Some(self.0.clone()), ..Watch::default() })
     }
 
     fn allowed_orders(&self, clients: Order, trial: &Trial) -> Vec<Order> {
@@ -103,15 +139,11 @@ impl Kind for Hold {
     }
 
     fn describe(&self, experiment: &Experiment, trial: &Trial) -> Option<String> {
-        trial.reached.as_ref()?;
-        let points = Vec::from_iter(trial.steps.iter().filter(|step| step.point.is_some()));
-        let quote = |index: usize| format!("`{}`", shorten(&points[index].text));
-        let held = points.iter().position(|step| step.point.as_ref() == self.point());
-        let place = match held.expect("a point that was reached is a step") {
-            0 => format!("before {}", quote(0)),
-            index => format!("between {} and {}", quote(index - 1), quote(index)),
-        };
-        Some(format!("{} was held {place}.", letter(experiment.requests[0].client)))
+        Some(format!(
+            "{} was held {}.",
+            letter(experiment.requests[0].client),
+            describe_place(trial)?
+        ))
     }
 
     fn list_variants(&self, experiment: &Experiment, surveys: &[Survey]) -> Vec<Experiment> {

@@ -1,18 +1,24 @@
-//! The kinds of experiment. Each has a file that implements [`Kind`], and an entry in `kinds!`.
+//! The kinds of experiment. Each has a file that implements [`Kind`] or [`Standalone`], and an
+//! entry in `kinds!`.
 
+mod burst;
 mod fault;
 mod hold;
+mod idle;
 mod rejection;
 mod simultaneous;
+pub(crate) mod stall;
 
-pub(crate) use {hold::Hold, simultaneous::Simultaneous};
+pub(crate) use {fault::list_for_calls, hold::Hold, simultaneous::Simultaneous};
 
+use crate::experiment::Group;
 use crate::judge::{Judge, Nearest};
-use crate::planning::{Entry, Planning, Surveyed};
+use crate::planning::{Entry, Planning, Selected, Surveyed};
 use crate::references::Variation;
-use crate::script::{Performance, ScriptCaller};
+use crate::screening;
+use crate::script::{Performance, Script, ScriptCaller};
 use crate::survey::Survey;
-use crate::{Call, Experiment, Point, Reason, Trial};
+use crate::{Call, Experiment, Point, Reason, Trial, Verdict};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::{Value, json};
 use squall_engine::subject::PlanError;
@@ -109,14 +115,63 @@ pub(crate) trait Kind {
         nearest: &mut Nearest,
     ) -> Result<Reason, PlanError>;
 
+    /// Applies further rules, after the data has been compared with `nearest`.
+    fn review(
+        &self,
+        _: &Judge<'_>,
+        _: &Trial,
+        _nearest: &Nearest,
+        _: &mut Verdict,
+    ) -> Result<(), PlanError> {
+        Ok(())
+    }
+
     /// Returns a sentence for a failure's message that says how the requests were disturbed.
     fn describe(&self, experiment: &Experiment, trial: &Trial) -> Option<String>;
+
+    /// Returns the schedule of the surveys for [`Kind::list_variants`].
+    fn survey_schedule(&self, _: &Experiment) -> Schedule {
+        Schedule::Survey
+    }
 
     /// Lists the experiments that `verify` runs besides a failed one, because an edit can move the
     /// point at which it fails. `surveys` has one entry for each request.
     fn list_variants(&self, _: &Experiment, _surveys: &[Survey]) -> Vec<Experiment> {
         Vec::new()
     }
+}
+
+/// A kind that needs no survey, and has its own requests, script and references.
+pub(crate) trait Standalone {
+    fn name() -> Name
+    where
+        Self: Sized;
+
+    /// Lists the experiments of a search's shard.
+    fn list(planning: &Planning<'_>, selected: &Selected<'_>) -> Vec<Entry>
+    where
+        Self: Sized;
+
+    fn groups(&self) -> Vec<&Group>;
+
+    /// Returns true if the groups of a stored plan have the right clients.
+    fn is_valid(&self) -> bool;
+
+    /// Performs the experiment. An error makes it vacuous.
+    fn run(&self, script: &mut Script<'_, '_>, trial: &mut Trial) -> Result<(), String>;
+
+    fn decide(
+        &self,
+        judge: &mut Judge<'_>,
+        trial: &Trial,
+        verdict: &mut Verdict,
+    ) -> Result<(), PlanError>;
+}
+
+/// The functions of a [`Standalone`] kind that need no value of it.
+pub(crate) struct StandaloneListing {
+    pub(crate) name: fn() -> Name,
+    pub(crate) list: fn(&Planning<'_>, &Selected<'_>) -> Vec<Entry>,
 }
 
 /// The functions of a [`Kind`] that need no value of it.
@@ -131,21 +186,30 @@ pub(crate) struct Listing {
 pub(crate) enum Role<'a> {
     /// The run sends one request, to find its points and the reads that it changes.
     Survey,
+    /// The run sends one request, to find its calls and those of its background work.
+    Background,
+    /// The run sends one request, to find the locks that it passes.
+    Locks,
     /// The run sends requests one at a time, so that experiments can be compared with it.
     Reference(&'a Variation),
     Experiment(&'a dyn Kind),
+    Standalone(&'a dyn Standalone),
 }
 
-/// Defines [`Schedule`] and [`KINDS`]. Plans store the name of a kind's type in snake case.
+/// Defines [`Schedule`], [`KINDS`] and [`STANDALONE_KINDS`]. Plans store the name of a kind's type
+/// in snake case.
 macro_rules! kinds {
-    ($($module:ident::$Kind:ident,)+) => {
+    ($($module:ident::$Kind:ident,)+ ; $($own:ident::$Standalone:ident,)+) => {
         /// How a run sends its requests.
         #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
         #[serde(remote = "Self", rename_all = "snake_case")]
         pub(crate) enum Schedule {
             Survey,
+            Background,
+            Locks,
             Reference(Variation),
             $($Kind($module::$Kind),)+
+            $($Standalone($own::$Standalone),)+
         }
 
         pub(crate) const KINDS: &[Listing] = &[$(Listing {
@@ -155,21 +219,30 @@ macro_rules! kinds {
             for_pair: $module::$Kind::list_for_pair,
         }),+];
 
+        pub(crate) const STANDALONE_KINDS: &[StandaloneListing] = &[$(StandaloneListing {
+            name: $own::$Standalone::name,
+            list: $own::$Standalone::list,
+        }),+];
+
         impl Schedule {
             /// Returns the name of the kind, or `None` for a reference.
             pub(crate) fn name(&self) -> Option<Name> {
                 match self {
-                    Schedule::Survey => Some(crate::survey::NAME),
+                    Schedule::Survey | Schedule::Background | Schedule::Locks => Some(crate::survey::NAME),
                     Schedule::Reference(_) => None,
                     $(Schedule::$Kind(_) => Some($module::$Kind::name()),)+
+                    $(Schedule::$Standalone(_) => Some($own::$Standalone::name()),)+
                 }
             }
 
             pub(crate) fn role(&self) -> Role<'_> {
                 match self {
                     Schedule::Survey => Role::Survey,
+                    Schedule::Background => Role::Background,
+                    Schedule::Locks => Role::Locks,
                     Schedule::Reference(variation) => Role::Reference(variation),
                     $(Schedule::$Kind(kind) => Role::Experiment(kind),)+
+                    $(Schedule::$Standalone(kind) => Role::Standalone(kind),)+
                 }
             }
         }
@@ -181,6 +254,11 @@ kinds! {
     hold::Hold,
     fault::Fault,
     rejection::Rejection,
+    stall::Stall,
+    ;
+    burst::Burst,
+    idle::Idle,
+    screening::Screen,
 }
 
 /// Writes a kind without settings as only its name.

@@ -23,13 +23,13 @@ impl Kind for Rejection {
             return Vec::new();
         }
         let operation = &invalid.request.operation;
-        let mut surveys = planning.surveys_of(operation);
-        let Some(valid) = surveys.find(|valid| !valid.survey.changed.is_empty()) else {
+        let surveys = planning.surveys_of(operation).filter(|own| !own.survey.changed.is_empty());
+        let Some(valid) = surveys.min_by_key(|valid| &valid.position) else {
             return Vec::new();
         };
         let requests =
             vec![invalid.request.clone(), Request { client: 1, ..valid.request.clone() }];
-        let (schedule, reads) = (Schedule::Rejection(Rejection), planning.list_reads(&[operation]));
+        let (schedule, reads) = (Schedule::Rejection(Rejection), planning.list_reads(&[valid]));
         vec![Entry::new(Stage::FirstFaults, 0, planning.new_experiment(requests, schedule, reads))]
     }
 

@@ -22,7 +22,7 @@ impl Kind for Simultaneous {
     fn list_for_operation(planning: &Planning<'_>, write: &str) -> Vec<Entry> {
         let request = Request { operation: write.into(), succeeds: true, ..Request::default() };
         let pairs = pairing::list_pairs(planning, [&request; 2], &planning.list_all_reads());
-        pairs.into_iter().map(|pair| Entry::new(Stage::Twins, 0, pair)).collect()
+        pairs.into_iter().map(|pair| Entry::new(Stage::Twins, 0, pair).screened_as(None)).collect()
     }
 
     fn list_for_pair(planning: &Planning<'_>, pair: [&Surveyed; 2]) -> Vec<Entry> {
@@ -31,9 +31,9 @@ impl Kind for Simultaneous {
         if one == other && one.is_plain() {
             return Vec::new();
         }
-        let reads = planning.list_reads(&[&one.operation, &other.operation]);
+        let reads = planning.list_reads(&pair);
         let pairs = pairing::list_pairs(planning, [one, other], &reads);
-        pairs.into_iter().map(|pair| Entry::new(stage, 0, pair)).collect()
+        pairs.into_iter().map(|pair| Entry::new(stage, 0, pair).screened_as(None)).collect()
     }
 
     fn request_count(&self) -> u32 {
@@ -71,9 +71,9 @@ impl Kind for Simultaneous {
     }
 
     fn list_variants(&self, experiment: &Experiment, surveys: &[Survey]) -> Vec<Experiment> {
-        let holds = super::Hold::list([surveys[0].list_holds(), surveys[1].list_holds()]);
+        let holds = super::hold::list([&surveys[0], &surveys[1]], false);
         let pair = experiment.with_schedule(Schedule::Simultaneous(Simultaneous));
-        let held = Vec::from_iter(holds.iter().map(|hold| hold.apply(&pair)));
+        let held = Vec::from_iter(holds.iter().map(|hold| hold.rescheduling.apply(&pair)));
         [vec![pair], held].concat()
     }
 }

@@ -1,16 +1,21 @@
 //! A [`System`] in memory: replicas of a server, whose handlers send statements to a database.
 
 use super::services::{Data, Handler, Service};
-use crate::{Action, Call, CallRecord, Class, Client, Point, Reply, Step, System, Watch};
+use crate::{Action, Call, CallRecord, Class, Client, GoServer, Point, Reply, Step, System, Watch};
+use crate::{Table, Tables, traffic};
 use serde_json::Value;
 use squall_config::programs::{Argument, Config};
 use squall_engine::ids::Time;
 use squall_engine::units::Span;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const DATABASE: &str = "db1";
 const STATEMENT_TIME: Span = Span::millis(1);
 const TIMEOUT: Span = Span::secs(5);
+
+/// The client of the job that follows each successful `write`, if there is an operation `job`.
+const WORKER: u32 = u32::MAX;
+const JOB_DELAY: Span = Span::secs(1);
 
 /// A request in progress.
 struct Request {
@@ -33,6 +38,8 @@ pub(super) struct Memory<'a> {
     calls: u32,
     reached: Option<String>,
     held: Option<Request>,
+    /// The times at which jobs begin.
+    jobs: BTreeSet<Time>,
 }
 
 fn name_replica(index: usize) -> String {
@@ -44,7 +51,7 @@ impl<'a> Memory<'a> {
         Memory {
             service,
             config,
-            data: Data::new(seed),
+            data: Data::new(seed, service.has_sql),
             requests: VecDeque::new(),
             replies: BTreeMap::new(),
             watch: None,
@@ -52,17 +59,37 @@ impl<'a> Memory<'a> {
             calls: 0,
             reached: None,
             held: None,
+            jobs: BTreeSet::new(),
         }
     }
 
     fn record(&mut self, client: u32, point: Option<Point>, node: &str, text: String) {
         if self.watch.is_some() {
-            let (client, node) = (Some(client), node.to_string());
-            self.steps.push(Step { client, point, node, text, ..Step::default() });
+            let (is_background, node) = (client == WORKER, node.to_string());
+            let statement = traffic::Call::new("postgres", text.clone(), String::new());
+            let call = (point.is_some() && self.service.has_sql)
+                .then(|| traffic::Call { statement: text.clone(), ..statement });
+            let (client, caller) = ((!is_background).then_some(client), name_replica(0));
+            self.steps.push(Step {
+                client,
+                point,
+                node,
+                text,
+                call,
+                caller,
+                is_background,
+                ..Step::default()
+            });
         }
     }
 
     fn respond(&mut self, request: Request, status: u16) {
+        if request.call.client == WORKER {
+            let retry = self.service.job_retry.filter(|_| status != 200);
+            return self.jobs.extend(retry.map(|delay| self.data.now + delay));
+        } else if status == 200 && request.call.operation == "write" && self.service.has_job() {
+            self.jobs.insert(self.data.now + JOB_DELAY);
+        }
         let class = match status {
             200..300 => Class::Succeeded,
             300..500 => Class::Rejected,
@@ -86,10 +113,16 @@ impl<'a> Memory<'a> {
         let point = Some(Point::Call(self.calls));
         self.calls += 1;
         self.record(request.call.client, point.clone(), DATABASE, text.to_string());
-        if watch.point == point {
+        let step = self.steps.last_mut().unwrap();
+        let by_shape =
+            step.call.as_ref().map(|call| Point::Shape { shape: call.shape(), index: 0 });
+        step.is_reached = self.reached.is_none()
+            && watch.point.is_some()
+            && [point, by_shape].contains(&watch.point);
+        if step.is_reached {
             self.reached = Some(name_replica(request.call.replica));
         }
-        watch.point == point && watch.holds
+        step.is_reached && watch.holds
     }
 
     fn advance(&mut self, mut request: Request) {
@@ -114,6 +147,11 @@ impl<'a> Memory<'a> {
         self.requests.push_back(request);
     }
 
+    fn begin(&mut self, call: &Call) {
+        let (handler, deadline) = (Handler::new(call), self.data.now + TIMEOUT);
+        self.requests.push_back(Request { call: call.clone(), handler, next: 0, deadline });
+    }
+
     fn kill(&mut self, node: &str) {
         let is_on_node = |request: &Request| name_replica(request.call.replica) == node;
         let (lost, others): (VecDeque<_>, _) = self.requests.drain(..).partition(is_on_node);
@@ -131,6 +169,13 @@ impl Client for Memory<'_> {
     }
 
     fn step(&mut self, until: Time) -> bool {
+        let start = self.jobs.first().copied().filter(|start| *start <= until && until < Time::MAX);
+        if let Some(start) = start.filter(|_| self.requests.is_empty()) {
+            self.data.now = self.data.now.max(start);
+            self.jobs.remove(&start);
+            self.begin(&Call { operation: "job".into(), client: WORKER, ..Call::default() });
+            return true;
+        }
         let due = self.data.now + STATEMENT_TIME;
         if due <= until
             && let Some(request) = self.requests.pop_front()
@@ -151,9 +196,7 @@ impl Client for Memory<'_> {
     fn send(&mut self, call: &Call) {
         let arrival = format!("arrives at {}", name_replica(call.replica));
         self.record(call.client, None, &name_replica(call.replica), arrival);
-        let handler = Handler::new(call);
-        let deadline = self.data.now + TIMEOUT;
-        self.requests.push_back(Request { call: call.clone(), handler, next: 0, deadline });
+        self.begin(call);
     }
 
     fn next_login_step(&self, _: u32) -> Option<Call> {
@@ -189,7 +232,15 @@ impl System for Memory<'_> {
     }
 
     fn watch(&mut self, watch: Watch) {
-        self.watch = Some(watch);
+        (self.watch, self.calls, self.reached) = (Some(watch), 0, None);
+    }
+
+    fn find_go_server(&self, _: &str) -> Option<GoServer> {
+        None
+    }
+
+    fn has_given_up(&self) -> bool {
+        false
     }
 
     fn reached(&self) -> Option<String> {
@@ -205,7 +256,22 @@ impl System for Memory<'_> {
                 }
             }
             Action::Restart(node) => self.kill(node),
+            Action::Discard => {
+                let request = self.held.take().expect("a call is held");
+                self.respond(request, 500);
+            }
+            Action::HangUp(_) => {}
+            _ => unreachable!("no test in memory has this fault"),
         }
+    }
+
+    fn read_tables(&mut self, _: Option<&BTreeSet<String>>) -> Tables {
+        let to_table = |rows: &Vec<Value>| Table {
+            key: vec!["id".to_string()],
+            rows: rows.iter().map(|row| row.as_object().unwrap().clone()).collect(),
+        };
+        let tables = self.data.tables.iter().map(|(name, rows)| (name.to_string(), to_table(rows)));
+        Tables { by_name: tables.collect(), problems: Vec::new() }
     }
 
     fn take_steps(&mut self) -> Vec<Step> {

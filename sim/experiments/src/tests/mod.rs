@@ -1,5 +1,7 @@
 //! Tests the experiments against services that exist only in memory.
 
+mod background;
+mod databases;
 mod excuses;
 mod masks;
 mod memory;

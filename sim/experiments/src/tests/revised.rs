@@ -6,10 +6,10 @@ use expect_test::expect;
 use serde_json::{Value, json};
 
 /// Returns the lines of a transcript that follow its steps.
-fn verdict(service: &Service, mut experiment: Value, revision: u32) -> String {
+pub(super) fn verdict(service: &Service, mut experiment: Value, revision: u32) -> String {
     experiment["revision"] = revision.into();
     let transcript = service.transcript(experiment);
-    let is_step = |line: &&str| line.starts_with("A: ") || line.starts_with("B: ");
+    let is_step = |line: &&str| ["A: ", "B: ", "-: "].iter().any(|own| line.starts_with(own));
     transcript.lines().filter(|line| !is_step(line)).map(|line| format!("{line}\n")).collect()
 }
 
@@ -71,7 +71,7 @@ fn kill_after_setup() -> Value {
 fn data_of_the_setup_must_survive_a_fault() {
     expect![[r#"
         write-lost: item, after write
-        because: A (`POST /item`) got status 200, and then `GET /items/{id}` gets status 404. The nearest sequential run, A alone, has status 200. web1 was killed after the reply.
+        because: A (`POST /item`) got status 200, and then `GET /items/{id}` gets status 404. The nearest sequential run, A alone, has status 200. web1 was killed after the reply. That is still so 2h later.
     "#]].assert_eq(&verdict(&forgetful::<201>(), kill_after_setup(), 1));
     assert!(verdict(&forgetful::<201>(), kill_after_setup(), 0).starts_with("partial-effect"));
 }

@@ -13,7 +13,7 @@ fn service() -> Service {
         .with("bump", json!({ "http": "POST /bump" }), &[INCREMENT])
 }
 
-fn start(service: &Service, selection: Selection, history: History) -> Search {
+pub(super) fn start(service: &Service, selection: Selection, history: History) -> Search {
     Search::new(&service.plan(), selection, history).unwrap()
 }
 
@@ -32,7 +32,12 @@ fn finish(search: &mut Search, service: &Service, (ticket, plan): (Ticket, Plan)
 }
 
 /// Runs at most `limit` experiments, `jobs` at a time. Those of a batch end in reverse order.
-fn run(search: &mut Search, service: &Service, jobs: usize, limit: usize) -> Vec<Experiment> {
+pub(super) fn run(
+    search: &mut Search,
+    service: &Service,
+    jobs: usize,
+    limit: usize,
+) -> Vec<Experiment> {
     let mut finished = Vec::new();
     while finished.len() < limit {
         let mut running = Vec::new();
@@ -58,7 +63,7 @@ fn to_set(experiments: &[Experiment]) -> BTreeSet<String> {
     experiments.iter().map(|experiment| json!(experiment).to_string()).collect()
 }
 
-fn kind_of(experiment: &Experiment) -> &'static str {
+pub(super) fn kind_of(experiment: &Experiment) -> &'static str {
     experiment.schedule.name().unwrap().key
 }
 
@@ -73,11 +78,11 @@ fn experiments_are_the_same_for_any_number_of_jobs() {
 fn shards_together_try_what_one_search_does() {
     let [first, second] = [0, 1].map(|index| {
         let mut tried = run_all(Selection { shard: Some((index, 2)), ..Selection::default() }, 1);
-        tried.retain(|experiment| kind_of(experiment) != "surveys");
+        tried.retain(|experiment| !["surveys", "screens"].contains(&kind_of(experiment)));
         to_set(&tried)
     });
     let mut whole = run_all(Selection::default(), 1);
-    whole.retain(|experiment| kind_of(experiment) != "surveys");
+    whole.retain(|experiment| !["surveys", "screens"].contains(&kind_of(experiment)));
     assert!(!first.is_empty() && !second.is_empty() && first.is_disjoint(&second));
     assert_eq!(&first | &second, to_set(&whole));
 }
@@ -95,7 +100,9 @@ fn no_kind_waits_until_another_has_finished() {
 
 #[test]
 fn only_selects_the_requests_but_not_the_reads() {
-    let tried = run_all(Selection { only: vec!["bump".into()], ..Selection::default() }, 1);
+    let mut tried = run_all(Selection { only: vec!["bump".into()], ..Selection::default() }, 1);
+    assert!(!json!(tried).to_string().contains("add"));
+    tried.retain(|experiment| !experiment.requests.is_empty());
     let names = BTreeSet::from_iter(tried.iter().map(Experiment::name));
     assert_eq!(names, ["bump".to_string(), "bump+bump".to_string()].into());
     assert!(tried.iter().all(|experiment| experiment.reads == ["read"]));
@@ -136,7 +143,7 @@ fn search_after_a_complete_one_keeps_its_coverage_and_starts_again() {
 fn new_build_covers_nothing_and_begins_with_what_was_not_tried() {
     let mut service = Service::new(&[SELECT, SELECT, SELECT, INCREMENT], SHOW_COUNT);
     let mut search = start(&service, Selection::default(), History::default());
-    let old = run(&mut search, &service, 1, 7);
+    let old = run(&mut search, &service, 1, 8);
     assert_eq!(search.covered().total().done, 5);
     service.config["programs"]["web"]["command"] = json!(["web", "2"]);
     let mut search = start(&service, Selection::default(), search.history());

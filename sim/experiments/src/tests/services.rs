@@ -3,6 +3,7 @@
 use crate::Call;
 use serde_json::{Map, Value, json};
 use squall_engine::ids::Time;
+use squall_engine::units::Span;
 use std::collections::BTreeMap;
 
 /// The state of a service.
@@ -14,12 +15,20 @@ pub(super) struct Data {
     /// The numbers that a kill resets.
     memory: BTreeMap<&'static str, i64>,
     pub(super) last_kill: Option<Time>,
+    /// The only data that appears as rows.
+    pub(super) tables: BTreeMap<&'static str, Vec<Value>>,
 }
 
 impl Data {
-    pub(super) fn new(seed: u64) -> Data {
+    pub(super) fn new(seed: u64, has_sql: bool) -> Data {
         let (rows, memory) = Default::default();
-        Data { now: Time::ZERO, seed, rows, memory, last_kill: None }
+        let names = ["lists", "notes"].into_iter().filter(|_| has_sql);
+        let tables = names.map(|name| (name, Vec::new())).collect();
+        Data { now: Time::ZERO, seed, rows, memory, last_kill: None, tables }
+    }
+
+    pub(super) fn table(&mut self, name: &str) -> &mut Vec<Value> {
+        self.tables.get_mut(name).unwrap()
     }
 
     pub(super) fn row(&mut self, name: &'static str) -> &mut i64 {
@@ -95,6 +104,10 @@ pub(super) struct Service {
     /// The value of `[config]`.
     pub(super) config: Value,
     pub(super) replicas: usize,
+    /// Whether the statements are decoded as SQL, and the service has tables.
+    pub(super) has_sql: bool,
+    /// When a failed job begins again.
+    pub(super) job_retry: Option<Span>,
     handlers: BTreeMap<&'static str, Vec<Statement>>,
 }
 
@@ -102,7 +115,7 @@ impl Service {
     /// Creates a service with the operations `write` (`POST /item`) and `read` (`GET /item`).
     pub(super) fn new(write: &[Statement], read: Statement) -> Service {
         let config = json!({ "asks": "web", "programs": { "web": { "command": ["web"] } } });
-        Service { config, replicas: 1, handlers: BTreeMap::new() }
+        Service { config, replicas: 1, has_sql: false, job_retry: None, handlers: BTreeMap::new() }
             .with("write", json!({ "http": "POST /item" }), write)
             .with("read", json!({ "http": "GET /item" }), &[read])
     }
@@ -117,6 +130,16 @@ impl Service {
         self.config["operations"][name] = declaration;
         self.handlers.insert(name, statements.to_vec());
         self
+    }
+
+    /// Adds a job that runs a second after each successful `write`.
+    pub(super) fn with_job(mut self, statements: &[Statement], retry: Option<Span>) -> Service {
+        self.handlers.insert("job", statements.to_vec());
+        Service { has_sql: true, job_retry: retry, ..self }
+    }
+
+    pub(super) fn has_job(&self) -> bool {
+        self.handlers.contains_key("job")
     }
 
     pub(super) fn statements(&self, operation: &str) -> &[Statement] {

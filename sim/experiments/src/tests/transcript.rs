@@ -81,7 +81,7 @@ impl Service {
 pub(super) fn format_verdict(verdict: &Verdict) -> String {
     let mut text = String::new();
     for (client, step) in &verdict.comparison.steps {
-        let letter = ["A", "B"][client.unwrap()];
+        let letter = client.map_or("-", |client| ["A", "B"][client]);
         writeln!(text, "{letter}: {step}").unwrap();
     }
     let mut row = |label: &str, value: &str| writeln!(text, "{label}: {value}").unwrap();

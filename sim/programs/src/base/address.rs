@@ -31,7 +31,7 @@ pub(crate) struct Addresses {
     /// Former addresses of nodes. Connections to these addresses fail rather than time out.
     pub(crate) unreachable: Vec<Ipv4Addr>,
     /// The nodes whose names do not resolve.
-    unlisted: VecSet<NodeId>,
+    pub(crate) unlisted: VecSet<NodeId>,
     version: u32,
 }
 

@@ -1,4 +1,4 @@
-//! Records the downstream calls and file operations of an experiment's requests, and holds one.
+//! Records the downstream calls and file operations of an experiment's requests, and disturbs one.
 
 use super::recorder::{Flow, Login, Recorder};
 use crate::config::kind_of;
@@ -8,9 +8,22 @@ use squall::prelude::NodeId;
 use squall::sorted::{VecMap, VecSet};
 use squall_experiments::{Action, Point, Step, Watch};
 use squall_tracer::ipc::{
-    Connection, ConnectionAction, ConnectionFault, Input, JobId, Packet, SegmentKind, SyscallClass,
-    SyscallFault,
+    Connection, ConnectionAction, ConnectionFault, Input, JobId, Packet, Segment, SegmentKind,
+    SyscallClass, SyscallFault,
 };
+
+/// The response of [`Action::Refuse`].
+const UNAVAILABLE: &[u8] =
+    b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+
+/// The call at the watched point.
+struct WatchedCall {
+    flow: Flow,
+    server: NodeId,
+    /// The first segment that has data.
+    segment: Segment,
+    shape: Option<String>,
+}
 
 /// The latest call on a connection.
 #[derive(Clone, Copy)]
@@ -36,8 +49,18 @@ pub(crate) struct Interceptor {
     /// Present in an experiment. Other runs save the cost of decoding whole calls.
     recorder: Option<Recorder>,
     calls: u32,
-    watched_flow: Option<Flow>,
+    /// How many calls have had the shape of the watched point.
+    matches: u32,
+    watched: Option<WatchedCall>,
+    /// See [`squall_experiments::System::has_given_up`].
+    pub(crate) has_given_up: bool,
+    /// The node whose messages are withheld, and those messages with their receivers.
+    holder: Option<NodeId>,
     held: Vec<(NodeId, Message)>,
+    /// The node that has got each client's latest request.
+    servers: VecMap<u32, NodeId>,
+    /// The clients whose connections each node closes at its next step.
+    hang_ups: VecMap<NodeId, Vec<NodeId>>,
     /// How many file operations each node has listed so far.
     files: VecMap<NodeId, u32>,
     /// The inputs for each node's next step.
@@ -63,6 +86,22 @@ impl Interceptor {
         }
     }
 
+    /// Starts to record steps, which are numbered from 0.
+    pub(crate) fn begin(&mut self, watch: Watch) {
+        self.watch = Some(watch);
+        (self.reached, self.watched, self.has_given_up) = (None, None, false);
+        (self.calls, self.matches) = (0, 0);
+        self.pending.clear();
+    }
+
+    fn is_holding_response(&self) -> bool {
+        self.reached.is_some() && self.watch.as_ref().is_some_and(|watch| watch.holds_response)
+    }
+
+    pub(crate) fn take_hang_ups(&mut self, node: NodeId) -> Vec<NodeId> {
+        self.hang_ups.remove(&node).unwrap_or_default()
+    }
+
     fn is_holding(&self) -> bool {
         self.reached.is_some() && self.watch.as_ref().is_some_and(|watch| watch.holds)
     }
@@ -83,7 +122,8 @@ impl Interceptor {
         }
     }
 
-    pub(crate) fn on_request(&mut self, client: u32, node: &str) {
+    pub(crate) fn on_request(&mut self, client: u32, (id, node): (NodeId, &str)) {
+        self.servers.insert(client, id);
         if self.watch.is_some() && !self.pending.contains(&client) {
             self.pending.push(client);
             self.cause = Some(client);
@@ -98,6 +138,15 @@ impl Interceptor {
         job: Option<JobId>,
         inputs: &mut Vec<Input>,
     ) -> Vec<(NodeId, Message)> {
+        if let Some(call) = self.watched.as_ref().filter(|_| self.is_holding()) {
+            // The kernel of a paused node retransmits the held call without `filter`.
+            inputs.retain(|input| {
+                !matches!(input, Input::Packet(packet @ Packet::Tcp(segment))
+                    if Flow::of(packet) == call.flow
+                        && !packet.payload().is_empty()
+                        && segment.sequence() >= call.segment.sequence())
+            });
+        }
         if let Some(watch) = &self.watch {
             if let Some(Input::Packet(packet)) = inputs.first() {
                 let flow = Flow::of(packet);
@@ -113,12 +162,13 @@ impl Interceptor {
                 && !self.files.contains_key(&node)
             {
                 self.files.insert(node, 0);
-                let stall = SyscallFault::Stall { job, class: SyscallClass::Disk, skip };
+                let class = if watch.has_locks { SyscallClass::Lock } else { SyscallClass::Disk };
+                let stall = SyscallFault::Stall { job, class, skip };
                 inputs.push(Input::BeginFault(SyscallFault::LISTING_ID, stall));
             }
         }
         inputs.extend(self.inputs.remove(&node).unwrap_or_default());
-        if self.reached == Some(node) && !self.is_holding() {
+        if self.holder == Some(node) && !self.is_holding() && !self.is_holding_response() {
             std::mem::take(&mut self.held)
         } else {
             Vec::new()
@@ -131,27 +181,33 @@ impl Interceptor {
             *count += 1;
             let point = Point::File { node: name.to_string(), index: *count - 1 };
             let (syscall, text) = (Some(syscall.clone()), syscall);
-            self.add_point(
-                node,
-                point,
-                Step { node: name.into(), syscall, text, ..Step::default() },
-            );
+            let is_watched = self.is_watched(&point);
+            self.add_step(point, Step { node: name.into(), syscall, text, ..Step::default() });
+            if is_watched {
+                self.reach(node);
+            }
         }
         self.cause = None;
     }
 
-    /// Returns true if the point is the watched one.
-    fn add_point(&mut self, at: NodeId, point: Point, step: Step) -> bool {
-        let (client, point) = (self.owner(), Some(point));
-        let is_watched = self.watch.as_ref().is_some_and(|watch| watch.point == point);
-        self.steps.push(Step { client, point, ..step });
-        if is_watched {
-            self.reached = Some(at);
-            if self.is_holding() {
-                self.note(client, String::new(), "(that step is held)".to_string());
-            }
+    fn is_watched(&self, point: &Point) -> bool {
+        self.watch.as_ref().is_some_and(|watch| watch.point.as_ref() == Some(point))
+    }
+
+    fn add_step(&mut self, point: Point, step: Step) {
+        let client = if step.is_background { None } else { self.owner() };
+        self.steps.push(Step { client, point: Some(point), ..step });
+    }
+
+    /// Marks the latest step as the watched point.
+    fn reach(&mut self, node: NodeId) {
+        let step = self.steps.last_mut().expect("a step has been added");
+        step.is_reached = true;
+        let client = step.client;
+        self.reached = Some(node);
+        if self.is_holding() {
+            self.note(client, String::new(), "(that step is held)".to_string());
         }
-        is_watched
     }
 
     /// Splits messages that carry packets of several connections, so that each can be held alone.
@@ -175,14 +231,55 @@ impl Interceptor {
         if let Some(recorder) = &mut self.recorder {
             recorder.observe(message.packets(), point.as_ref(), &mut self.steps);
         }
-        if self.is_holding()
-            && let Some(first) = message.packets().first()
-            && self.watched_flow == Some(Flow::of(first))
-        {
+        if let Some(point) = point {
+            self.check_call((from, to), &point, &message);
+        }
+        let (Some(call), Some(first)) = (&self.watched, message.packets().first()) else {
+            return Some(message);
+        };
+        let has_kind = |kinds: [SegmentKind; 2]| {
+            let mut packets = message.packets().iter();
+            packets
+                .any(|own| matches!(own, Packet::Tcp(segment) if kinds.contains(&segment.kind())))
+        };
+        let flow = Flow::of(first);
+        self.has_given_up |= flow == call.flow && has_kind([SegmentKind::Fin, SegmentKind::Reset]);
+        let is_response =
+            flow == call.flow.reversed() && has_kind([SegmentKind::Data, SegmentKind::Fin]);
+        if self.is_holding() && flow == call.flow || self.is_holding_response() && is_response {
+            self.holder = Some(from);
             self.held.push((to, message));
             return None;
         }
         Some(message)
+    }
+
+    /// Checks whether the latest step, which is the call at `point`, is or repeats the watched one.
+    fn check_call(&mut self, (from, to): (NodeId, NodeId), point: &Point, message: &Message) {
+        let shape = || self.steps.last()?.call.as_ref().map(|call| call.shape());
+        if let Some(watched) = &self.watched {
+            self.has_given_up |= self.is_holding_response()
+                && self.reached == Some(from)
+                && watched.shape.is_some()
+                && watched.shape == shape();
+            return;
+        }
+        let is_watched = match self.watch.as_ref().and_then(|watch| watch.point.as_ref()) {
+            Some(Point::Shape { shape: wanted, index }) if shape().as_ref() == Some(wanted) => {
+                let is_last = self.matches == *index;
+                self.matches += 1;
+                is_last
+            }
+            wanted => wanted == Some(point),
+        };
+        if let (true, Some((packet @ Packet::Tcp(segment), _))) =
+            (is_watched, message.first_payload())
+        {
+            let shape = self.steps.last().and_then(|step| Some(step.call.as_ref()?.shape()));
+            let (flow, segment) = (Flow::of(packet), segment.clone());
+            self.watched = Some(WatchedCall { flow, server: to, segment, shape });
+            self.reach(from);
+        }
     }
 
     /// Adds a step if the message is a call, and returns its point. New data is a call if the node
@@ -194,7 +291,7 @@ impl Interceptor {
         connections: &[Connection],
         roster: &Roster,
     ) -> Option<Point> {
-        self.watch.as_ref()?;
+        let follows = self.watch.as_ref()?.follows;
         let first = message.packets().first()?;
         let flow = Flow::of(first);
         let client = self.owner();
@@ -210,16 +307,15 @@ impl Interceptor {
                     || kind_of(from, roster) == kind_of(to, roster)
             }
         };
-        if !is_call || self.pending.is_empty() {
+        let is_background = self.pending.is_empty();
+        if !is_call || is_background && !follows {
             return None;
         }
         self.flows.insert(flow, LatestCall { client, sequence });
         let point = Point::Call(self.calls);
         self.calls += 1;
-        let step = Step { node: roster.name(to), text, ..Step::default() };
-        if self.add_point(from, point.clone(), step) {
-            self.watched_flow = Some(flow);
-        }
+        let (node, caller) = (roster.name(to), roster.name(from));
+        self.add_step(point.clone(), Step { node, caller, text, is_background, ..Step::default() });
         Some(point)
     }
 
@@ -233,7 +329,42 @@ impl Interceptor {
                 self.note(Some(0), String::new(), format!("({node} is killed)"));
                 VecSet::new()
             }
+            Action::Discard => self.discard(None),
+            Action::Refuse => self.discard(Some(UNAVAILABLE)),
+            Action::HangUp(client) => {
+                self.note(Some(client), String::new(), "(the client hangs up)".to_string());
+                let server = self.servers.get(&client).copied();
+                if let Some(server) = server {
+                    self.hang_ups.entry(server).or_default().push(NodeId::client(client));
+                }
+                server.into_iter().collect()
+            }
+            Action::Pause(node) => {
+                self.note(None, String::new(), format!("({node} is paused)"));
+                VecSet::new()
+            }
+            Action::Resume(_) => VecSet::new(),
         }
+    }
+
+    /// Ends the connection of the held call at both ends. The caller gets `response`, or an RST.
+    fn discard(&mut self, response: Option<&[u8]>) -> VecSet<NodeId> {
+        let Some((caller, call)) = self.reached.zip(self.watched.as_ref()) else {
+            return VecSet::new();
+        };
+        let (server, packets) = (call.server, call.segment.respond_as_proxy(response));
+        self.inputs.entry(server).or_default().push(Input::Packet(call.segment.to_reset()));
+        self.inputs.entry(caller).or_default().extend(packets.into_iter().map(Input::Packet));
+        self.held.clear();
+        self.forget_point();
+        let result = if response.is_some() { "gets status 503" } else { "its connection is reset" };
+        self.note(None, String::new(), format!("(that call is not delivered, and {result})"));
+        [caller, server].into_iter().collect()
+    }
+
+    fn forget_point(&mut self) {
+        self.watch =
+            self.watch.take().map(|old| Watch { follows: old.follows, ..Watch::default() });
     }
 
     /// Ends any hold or stall.
@@ -242,8 +373,11 @@ impl Interceptor {
         if self.is_holding() {
             self.note(self.pending.first().copied(), String::new(), "(the hold ends)".to_string());
             nodes.extend(self.reached);
+        } else if self.is_holding_response() {
+            self.note(None, String::new(), "(the delayed response is delivered)".to_string());
+            nodes.extend(self.holder);
         }
-        self.watch = self.watch.take().map(|_| Watch::default());
+        self.forget_point();
         for (node, _) in std::mem::take(&mut self.files) {
             self.inputs.entry(node).or_default().push(Input::EndFault(SyscallFault::LISTING_ID));
             nodes.insert(node);
@@ -253,7 +387,7 @@ impl Interceptor {
 
     /// Resets the connections to the server of the watched call.
     fn reset(&mut self) -> Option<NodeId> {
-        let (node, Flow { destination: server, .. }) = self.reached.zip(self.watched_flow)?;
+        let (node, server) = (self.reached?, self.watched.as_ref()?.flow.destination);
         let mut fault = ConnectionFault::default();
         (fault.action, fault.peers) = (ConnectionAction::Reset, vec![*server.ip()]);
         (fault.id, fault.count) = (u32::MAX, u32::MAX);
@@ -293,7 +427,7 @@ mod tests {
                 link.interceptor.on_prelude_packets(NodeId::node(side as u32), &[packet]);
             }
             link.interceptor.watch = Some(Watch::default());
-            link.interceptor.on_request(0, "app1");
+            link.interceptor.on_request(0, (NodeId::node(0), "app1"));
             link
         }
 

@@ -12,7 +12,7 @@ use squall::engine::host::ScriptContext;
 use squall::prelude::{Key, NodeId, Span, Time};
 use squall::sorted::VecMap;
 use squall_experiments::{
-    self as experiments, Action, CallRecord, Class, Client, Reply, Step, System, Watch,
+    self as experiments, Action, CallRecord, Class, Client, GoServer, Reply, Step, System, Watch,
 };
 use std::collections::BTreeSet;
 
@@ -198,29 +198,44 @@ impl System for Scripted<'_> {
     }
 
     fn watch(&mut self, watch: Watch) {
-        self.run.interceptor.borrow_mut().watch = Some(watch);
+        self.run.interceptor.borrow_mut().begin(watch);
     }
 
     fn reached(&self) -> Option<String> {
         self.run.interceptor.borrow().reached.map(|it| self.name(it))
     }
 
+    fn has_given_up(&self) -> bool {
+        self.run.interceptor.borrow().has_given_up
+    }
+
     fn apply(&mut self, action: Action<'_>) {
         for node in self.run.interceptor.borrow_mut().apply(action) {
             self.cx.wake(node);
         }
-        if let Action::Restart(name) = action {
-            let node = self.run.roster.find(name).expect("the experiment has been validated");
-            self.cx.kill(node);
-            self.apply(Action::Release);
-            let until = self.now() + DOWNTIME;
-            while self.step(until) {}
-            self.cx.restart(node);
+        let find = |name| self.run.roster.find(name).expect("the experiment has been validated");
+        match action {
+            Action::Restart(name) => {
+                let node = find(name);
+                self.cx.kill(node);
+                self.apply(Action::Release);
+                let until = self.now() + DOWNTIME;
+                while self.step(until) {}
+                self.cx.restart(node);
+            }
+            Action::Pause(name) => self.cx.pause(find(name)),
+            Action::Resume(name) => self.cx.restart(find(name)),
+            _ => {}
         }
     }
 
     fn read_tables(&mut self, only: Option<&BTreeSet<String>>) -> experiments::Tables {
         super::databases::read_tables(self.run, self.cx, only)
+    }
+
+    fn find_go_server(&self, kind: &str) -> Option<GoServer> {
+        let node = initial_nodes_of(kind, &self.run.roster).next()?;
+        Some(GoServer { has_race_detector: *self.run.go_servers.borrow().get(&node)? })
     }
 
     fn take_steps(&mut self) -> Vec<Step> {

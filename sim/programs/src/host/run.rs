@@ -88,6 +88,8 @@ pub(crate) struct Run {
     pub(crate) interceptor: RefCell<Interceptor>,
     pub(crate) databases: RefCell<Databases>,
     pub(crate) database_tap: RefCell<DatabaseTap>,
+    /// The nodes whose server is a Go program, and whether that has the race detector.
+    pub(crate) go_servers: RefCell<VecMap<NodeId, bool>>,
     health: RefCell<Health>,
     external: RefCell<ExternalClient>,
     interleaving: RefCell<Interleaving>,
@@ -160,7 +162,7 @@ impl Run {
         settings.has_shared_mounts = containers.has_shared_mounts();
         let (tracer, handle) = start_tracer(&settings, handles)?;
         Ok(Run {
-            addresses: RefCell::new(Addresses::new(config, &roster)),
+            addresses: RefCell::new(options.to_addresses(config, &roster)),
             duration,
             calm_start: Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm),
             can_fill_disk: settings.disk.can_fill,
@@ -184,6 +186,7 @@ impl Run {
             interceptor: RefCell::default(),
             databases: RefCell::default(),
             database_tap: RefCell::default(),
+            go_servers: RefCell::default(),
             health: RefCell::new(Health::new(config, &roster)),
             external: RefCell::new(ExternalClient::new(plan, config, &roster)),
             rules,
@@ -330,6 +333,9 @@ impl Run {
             self.abort(&error);
         }
         self.unmet_needs.borrow_mut().observe(self, request, &response);
+        self.go_servers
+            .borrow_mut()
+            .extend(response.go_server.map(|has_detector| (node, has_detector)));
         self.log_patterns.read_output(node, &response.output);
         self.health().observe(self, node, request, &mut response);
         self.interleaving().observe(node, &mut response, &self.roster);

@@ -22,6 +22,20 @@ pub(crate) struct TracerOptions {
     pub(crate) rules: Rules,
     /// The duration of the run before it was shrunk.
     pub(crate) original_duration: Option<Span>,
+    pub(crate) is_experiment: bool,
+}
+
+impl TracerOptions {
+    /// Returns the addresses of a run. The further clients of a burst have no names, so that it has
+    /// the boot of the other experiments.
+    pub(super) fn to_addresses(&self, config: &Config, roster: &Roster) -> Addresses {
+        let mut addresses = Addresses::new(config, roster);
+        if self.is_experiment {
+            let further = squall_experiments::CLIENTS..roster.client_count();
+            addresses.unlisted.extend(further.map(NodeId::client));
+        }
+        addresses
+    }
 }
 
 pub(super) fn tracer_settings(
@@ -34,7 +48,7 @@ pub(super) fn tracer_settings(
 ) -> Settings {
     let stream = &plan.network.stream;
     let mut settings = Settings::default();
-    settings.hosts = hosts_file(roster, &Addresses::new(config, roster));
+    settings.hosts = hosts_file(roster, &options.to_addresses(config, roster));
     let kinds: Vec<KindSpec> = plan.faults.iter().map(|fault| fault.spec().kind).collect();
     settings.syscall_log.clone_from(&options.syscall_log);
     settings.shuffles_addresses = options.rules.shuffles_addresses;

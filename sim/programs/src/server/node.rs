@@ -79,6 +79,11 @@ impl Program {
         {
             cx.send(to, message);
         }
+        if let ClientTransport::BuiltIn(connections) = &mut self.clients {
+            for client in interceptor.take_hang_ups(id) {
+                inputs.extend(connections.reset(client));
+            }
+        }
         let Some((mut response, mut lines)) = self.process.run(cx, inputs) else { return };
         if let ClientTransport::Lines(requests) = &mut self.clients {
             requests.deliver_responses(cx, &mut lines, &mut self.process, &self.shared);
@@ -175,7 +180,7 @@ impl Program {
             .run
             .interceptor
             .borrow_mut()
-            .on_request(request.process.client - 1, &self.process.name);
+            .on_request(request.process.client - 1, (self.process.id, &self.process.name));
         let inputs = match &mut self.clients {
             ClientTransport::BuiltIn(connections) => {
                 let bytes = match declared.encode(connections.client, request, &args) {

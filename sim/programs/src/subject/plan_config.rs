@@ -48,6 +48,7 @@ impl SplitPlan {
             has_name_server: take_key(&mut plan.config, PlanKey::NameServer)?,
             rules: take_rules(&mut plan.config)?,
             original_duration: take_key(&mut plan.config, PlanKey::OriginalDuration)?,
+            is_experiment: !plan.config[PlanKey::Experiment.name()].is_null(),
         };
         let delay_script = take_key(&mut plan.config, PlanKey::DelayScript)?;
         let test_commands = take_key(&mut plan.config, PlanKey::TestCommands)?;

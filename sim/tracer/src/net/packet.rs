@@ -87,6 +87,28 @@ impl Segment {
         self.sequence
     }
 
+    /// Returns the RST that ends this segment's connection at its destination.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn to_reset(&self) -> Packet {
+        Packet::Tcp(self.reply(SegmentKind::Reset).reply(SegmentKind::Reset))
+    }
+
+    /// Returns what a proxy sends instead of delivering this segment: `response` and a FIN, or an
+    /// RST if there is no response.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn respond_as_proxy(&self, response: Option<&[u8]>) -> Vec<Packet> {
+        let Some(payload) = response else {
+            return vec![Packet::Tcp(self.reply(SegmentKind::Reset))];
+        };
+        let ack = self.sequence + self.payload.len() as u64;
+        let data = Segment { ack, payload: payload.to_vec(), ..self.reply(SegmentKind::Data) };
+        let sequence = data.sequence + payload.len() as u64;
+        let fin = Segment { ack, sequence, ..self.reply(SegmentKind::Fin) };
+        vec![Packet::Tcp(data), Packet::Tcp(fin)]
+    }
+
     /// Creates a reply without payload to this segment, such as an RST. No socket is needed to send
     /// the reply.
     pub(super) fn reply(&self, kind: SegmentKind) -> Segment {

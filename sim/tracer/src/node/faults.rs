@@ -2,18 +2,22 @@
 
 use super::Node;
 use super::descriptors::{File, Object};
+use super::preemption::Delay;
 use super::process::Tid;
 use super::scheduler::{Interruption, Wait};
 use crate::arch::Call;
 use crate::error::{During, Error};
-use crate::ipc::{Damage, SyscallClass, SyscallFault};
+use crate::ipc::{Damage, Frame, SyscallClass, SyscallFault};
 use crate::ptrace::Failure;
 use crate::random::Random;
+use crate::stack::stack_of;
 use crate::storage::OpenFile;
 use crate::syscall::{Context, Fd, Handled, fail, table};
 use rustix::io::Errno;
 
 const MILLION: u64 = 1_000_000;
+/// The length of a stall of the class [`SyscallClass::Lock`], in nanoseconds.
+const LOCK_STALL: u64 = 250 * MILLION;
 
 #[derive(Clone, Debug)]
 pub(super) struct ActiveFault {
@@ -88,6 +92,10 @@ impl Node {
                 processes.for_each(|process| process.exhausted_by.push(id));
             }
             SyscallFault::IoErrors { seed, .. } => random = Random::new(seed),
+            // This fails only for a process that has died, which passes no site.
+            SyscallFault::Stall { job, class: SyscallClass::Lock, .. } => {
+                _ = self.watch_own_sites(job)
+            }
             SyscallFault::Stall { .. } => {
                 if let Some(tid) = self.thread_at_site {
                     self.scheduler.wake_thread(tid);
@@ -141,7 +149,7 @@ impl Node {
         for index in 0..self.faults.len() {
             let ActiveFault { id, fault, ref stalled, .. } = self.faults[index];
             let SyscallFault::Stall { job, class, skip } = fault else { continue };
-            if stalled.is_some() || self.processes[&pid].job != job {
+            if stalled.is_some() || self.processes[&pid].job != job || class == SyscallClass::Lock {
                 continue;
             }
             let is_listed_lock = id == SyscallFault::LISTING_ID && is_file_lock(call);
@@ -165,6 +173,26 @@ impl Node {
             return self.continue_stall(tid);
         }
         false
+    }
+
+    /// Lists a thread's pass through a site that a fault watches. Returns the stall if it is due.
+    pub(super) fn pass_watched_site(&mut self, tid: Tid) -> Option<Delay> {
+        let (skip, count) = self.faults.iter_mut().find_map(|active| match active.fault {
+            SyscallFault::Stall { class: SyscallClass::Lock, skip, .. } => {
+                Some((skip, &mut active.count))
+            }
+            _ => None,
+        })?;
+        *count += 1;
+        let is_due = *count == u64::from(skip) + 1;
+        let is_own = |frame: &&Frame| {
+            let function = frame.function.as_deref().unwrap_or_default();
+            !["sync.", "sync/", "internal/"].iter().any(|package| function.starts_with(package))
+        };
+        let stack = stack_of(&self.threads[&tid].tracee);
+        let place = stack.iter().find(is_own).map(Frame::to_string).unwrap_or_default();
+        self.response.listed_syscalls.push(format!("a lock in {place}"));
+        is_due.then_some(Delay::Stall(LOCK_STALL))
     }
 
     /// Blocks a thread if it is stalled, and returns true if so. A signal does not end a stall.
@@ -207,7 +235,7 @@ impl Node {
                 let description = self.descriptions.all.get(&id);
                 description.is_some_and(|it| matches!(it.object, Object::Socket(_)))
             }
-            (SyscallClass::Network, _) => false,
+            (SyscallClass::Network | SyscallClass::Lock, _) => false,
         }
     }
 

@@ -6,7 +6,7 @@
 //! Such a file is *detected* by its first record, and only its records are reported. They are
 //! *stray* if neither the SDKs' variables name the file, nor an SDK has written its version to it.
 
-use super::sdk_detection::has_go_sdk;
+use super::sdk_detection::{find, has_go_sdk, read_go_build_info};
 use super::{AddressSpace, Node, Tid};
 use crate::ipc::{Command, JobId, Stream};
 use crate::net::SECOND;
@@ -252,6 +252,13 @@ impl SdkFiles {
 impl Node {
     pub(crate) fn job_of(&self, pid: Tid) -> JobId {
         self.processes[&pid].job
+    }
+
+    /// Reports a process that has begun to listen, if it is a Go program.
+    pub(crate) fn report_go_server(&mut self, tid: Tid) {
+        if let Some(info) = read_go_build_info(&self.threads[&tid].tracee) {
+            self.response.go_server = Some(find(&info, b"-race=true").is_some());
+        }
     }
 
     /// If a newly executed program contains the Go SDK, adds a `SilentSdk` entry for the program.

@@ -85,6 +85,6 @@ pub(super) fn has_go_sdk(tracee: &Tracee) -> bool {
         && ProcessCode::read(tracee.host_tid).has_constant(variable.as_bytes())
 }
 
-fn read_go_build_info(tracee: &Tracee) -> Option<Vec<u8>> {
+pub(super) fn read_go_build_info(tracee: &Tracee) -> Option<Vec<u8>> {
     Sections::open(&format!("/proc/{}/exe", tracee.host_tid))?.read(".go.buildinfo")
 }

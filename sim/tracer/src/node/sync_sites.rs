@@ -14,7 +14,7 @@ use super::preemption::Delay;
 use super::process::Tid;
 use super::run::Turn;
 use crate::arch::{BREAKPOINT, CodeUnit};
-use crate::ipc::Boot;
+use crate::ipc::{Boot, JobId};
 use crate::ptrace::{Failure, Ptr};
 use crate::random::Random;
 use crate::stack::{Mapping, ProcessCode, SpinRole, SyncSite};
@@ -35,6 +35,8 @@ const EXCLUSIVE_WINDOW: u64 = 32;
 const PASSES_PER_EXCLUSIVE_STALL: u64 = 6;
 /// The length of a round, as a multiple of the longest stall.
 const ROUND_STALLS: u64 = 100;
+/// How many passes through each site a fault can stall at. More would only repeat a loop.
+const WATCHED_PASSES: u8 = 2;
 /// A loop that makes progress in this many passes loses its breakpoint until the next turn.
 const PROGRESS_PASSES_MAX: usize = 16;
 /// A spinning thread may hold another lock, so its sleeps count as delays for this many passes.
@@ -60,6 +62,25 @@ struct ArmedSite {
     passes: u64,
     /// A hash of the registers and the stack frame in the latest pass during a delay.
     loop_state: u64,
+    /// How many more passes count for a fault of the class [`SyscallClass::Lock`].
+    ///
+    /// [`SyscallClass::Lock`]: crate::ipc::SyscallClass::Lock
+    watched: u8,
+}
+
+impl ArmedSite {
+    fn new(address: u64, site: SyncSite, original: CodeUnit, window: u64) -> ArmedSite {
+        ArmedSite {
+            address,
+            site,
+            original,
+            window,
+            left: window,
+            passes: 0,
+            loop_state: 0,
+            watched: 0,
+        }
+    }
 }
 
 /// The armed sites of one process.
@@ -149,16 +170,29 @@ impl Node {
                     && let original = thread.tracee.replace_code(address, BREAKPOINT)?
                     && original != BREAKPOINT
                 {
-                    let armed = ArmedSite {
-                        address,
-                        site,
-                        original,
-                        window,
-                        left: window,
-                        passes: 0,
-                        loop_state: 0,
-                    };
+                    let armed = ArmedSite::new(address, site, original, window);
                     all.insert(all.partition_point(|other| other.address < address), armed);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Arms the sites in the main modules of a command's Go programs, for a fault.
+    pub(super) fn watch_own_sites(&mut self, job: JobId) -> Result<(), Failure> {
+        for (pid, process) in self.processes.iter_mut().filter(|(_, process)| process.job == job) {
+            let Some(thread) = self.threads.get(pid) else { continue };
+            let (code, all) = (ProcessCode::read(process.host_pid), &mut process.sync_sites.all);
+            for mapping in code.mappings().iter().filter(|mapping| mapping.is_executable) {
+                for site in code.sync_sites(mapping, true).into_iter().filter(|site| site.is_own) {
+                    let Some(address) = mapping.address_of(site.offset) else { continue };
+                    let original = thread.tracee.replace_code(address, BREAKPOINT)?;
+                    let index = all.partition_point(|other| other.address < address);
+                    if all.get(index).is_none_or(|armed| armed.address != address) {
+                        let site = SyncSite { spin_role: None, ..site };
+                        all.insert(index, ArmedSite::new(address, site, original, 0));
+                    }
+                    all[index].watched = WATCHED_PASSES;
                 }
             }
         }
@@ -221,6 +255,18 @@ impl Node {
         let was_delayed = self.thread_mut(tid).delayed_at.take() == Some(address);
         let is_counted = left > 0 && !was_delayed;
         let mut flow = if is_counted { self.stall_in_window(tid, index) } else { Flow::Continue };
+        let watched = &mut self.process_mut(pid).sync_sites.all[index].watched;
+        let is_watched = *watched > 0 && !was_delayed;
+        *watched -= u8::from(is_watched);
+        let is_still_watched = *watched > 0;
+        if flow == Flow::Continue && is_watched {
+            let delay = self.pass_watched_site(tid);
+            flow = if delay.is_some() {
+                self.apply_delay(tid, Site::Sync(site.offset), delay)
+            } else {
+                flow
+            };
+        }
         if flow == Flow::Continue && site.is_poll && !was_delayed {
             flow = self.pass_poll_site(tid);
         }
@@ -236,7 +282,7 @@ impl Node {
             may_spin = progress < PROGRESS_PASSES_MAX;
         }
         let thread = self.thread_mut(tid);
-        if left == u64::from(is_counted) && !site.is_poll && !may_spin {
+        if left == u64::from(is_counted) && !site.is_poll && !may_spin && !is_still_watched {
             thread.tracee.replace_code(address, original)?;
             if is_retry {
                 self.process_mut(pid).sync_sites.idle_loops.push(address);

@@ -73,6 +73,8 @@ pub(crate) struct SyncSite {
     /// Whether the site is a spin hint, or a `select` with a `default` in a loop.
     pub(crate) is_poll: bool,
     pub(crate) spin_role: Option<SpinRole>,
+    /// Whether the site is in the main module of a Go program, and not in its dependencies.
+    pub(crate) is_own: bool,
 }
 
 /// How a site takes part in a spin loop that has no spin hint.
@@ -100,6 +102,8 @@ struct Targets {
     loop_counters: Vec<u64>,
     /// The addresses of [`AWAITED`].
     awaited: Vec<u64>,
+    /// The sorted addresses of the functions in a Go program's main module.
+    own: Vec<u64>,
 }
 
 impl ProcessCode {
@@ -120,17 +124,21 @@ fn find_sites(binary: &Binary) -> Vec<SyncSite> {
     let code = |from: u64, to: u64| {
         text.get(from.checked_sub(start)? as usize..to.checked_sub(start)? as usize)
     };
-    let targets = binary.go.as_ref().map_or_else(|| native_targets(binary), go_targets);
+    let targets = match &binary.go {
+        Some(table) => go_targets(table, find_main_module(binary).as_deref()),
+        None => native_targets(binary),
+    };
     let mut sites: Vec<SyncSite> = Vec::new();
     for &Range { start: entry, end } in &targets.functions {
         let operations = code(entry, end).and_then(|code| decode_operations(code, entry));
         let operations = operations.unwrap_or_default();
         let awaited = targets.awaited.contains(&entry).then_some(SpinRole::Awaited);
+        let is_own = targets.own.binary_search(&entry).is_ok();
         let mut add = |address: u64, is_poll, role| {
             if address < end && code(address, end).is_some_and(can_have_breakpoint) {
                 let offset = address - start + text_offset;
                 sites.pop_if(|last| last.offset == offset);
-                sites.push(SyncSite { offset, is_poll, spin_role: awaited.or(role) });
+                sites.push(SyncSite { offset, is_poll, spin_role: awaited.or(role), is_own });
             }
         };
         if targets.loop_counters.contains(&entry) {
@@ -163,12 +171,23 @@ fn find_sites(binary: &Binary) -> Vec<SyncSite> {
     sites
 }
 
-fn go_targets(table: &GoTable) -> Targets {
+fn find_main_module(binary: &Binary) -> Option<String> {
+    let info = String::from_utf8_lossy(binary.section(".go.buildinfo")?.1);
+    Some(info.split_once("\nmod\t")?.1.split_once('\t')?.0.to_string())
+}
+
+fn go_targets(table: &GoTable, module: Option<&str>) -> Targets {
     let mut targets = Targets::default();
     for (name, range, is_assembly) in table.list_functions() {
         let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|it| name.starts_with(it));
         if has_prefix(&GO_CALLEES) && !name.starts_with("sync.(*Pool)") {
             targets.callees.push(range.start);
+        }
+        let within_module = module.and_then(|module| name.strip_prefix(module));
+        if name.starts_with("main.")
+            || within_module.is_some_and(|rest| rest.starts_with(['.', '/']))
+        {
+            targets.own.push(range.start);
         }
         if has_prefix(&AWAITED) {
             targets.awaited.push(range.start);

@@ -19,6 +19,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use squall_config::programs::Config;
 use squall_engine::scenario::Waiver;
+use squall_engine::subject::{PlanKey, ProgramPlan};
 use squall_explore::Gap;
 use squall_explore::sweep::{
     Finding, OutputDir, Progress, SUMMARY_VERSION, Shard, Summary, SweepEnvironment, SweepParams,
@@ -165,9 +166,9 @@ pub(super) fn write_traces(
     if let Some(message) = host.dir.first_write_error() {
         return Err(CliError::Usage(message));
     }
-    let mut divergence = None;
+    let (mut divergence, shared_boot) = (None, RunHandles::with_new_cache());
     for group in groups {
-        divergence = divergence.or(write_trace(catalogue, host.dir, group, host)?);
+        divergence = divergence.or(write_trace(catalogue, group, host, &shared_boot)?);
     }
     Ok(divergence)
 }
@@ -230,19 +231,22 @@ pub(super) fn warn_about_earlier_repros(
 }
 
 /// Reruns a failure group's plan and writes the trace. Returns the cause if the run did not
-/// reproduce the recorded signature and event count.
+/// reproduce the recorded signature and event count. Experiments use `shared_boot`.
 fn write_trace(
     catalogue: &Catalogue,
-    dir: &OutputDir,
     group: &Finding,
     host: &SweepHost<'_>,
+    shared_boot: &RunHandles,
 ) -> Result<Option<Cause>, CliError> {
+    let dir = host.dir;
     let plan = dir.read_repro(&group.stem)?.plan;
     let Some(subject) = catalogue.subject(&plan.scenario.protocol) else {
         return Ok(Some(Cause::default()));
     };
     let path = dir.file_path(&format!("{}.trace", group.stem));
-    let handles = RunHandles::default().with_controls(host.controls);
+    let is_experiment = ProgramPlan(&plan).has(PlanKey::Experiment);
+    let handles = if is_experiment { shared_boot.clone() } else { RunHandles::default() };
+    let handles = handles.with_controls(host.controls);
     let mut executor = Executor::new(subject, host.clock, host.watchdog(0)).with_handles(&handles);
     let run = executor.write_trace(plan, &path, None)?;
     let reproduced = run.signature().as_deref() == Some(group_signature(&group.signature))

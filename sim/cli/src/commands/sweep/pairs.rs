@@ -96,6 +96,19 @@ pub(super) fn format_notes(
     lines
 }
 
+pub(super) fn format_screened(count: u64, paint: OutputStyle) -> Vec<String> {
+    if count == 0 {
+        return Vec::new();
+    }
+    let text = format!("{} more, without a verdict", format_count(count, "experiment"));
+    format_paragraph("screened", &text, paint)
+}
+
+/// Formats what the experiments have noted about the programs.
+pub(super) fn format_facts(notes: &BTreeSet<String>, paint: OutputStyle) -> Vec<String> {
+    notes.iter().flat_map(|note| format_paragraph("note", &to_single_line(note), paint)).collect()
+}
+
 pub(super) fn print_summary(
     summary: &Summary,
     as_json: bool,
@@ -108,7 +121,7 @@ pub(super) fn print_summary(
         return console.print_line(&line.to_string());
     }
     let (mut tried, mut remaining, paint) = (Vec::new(), Vec::new(), console.paint);
-    for (noun, count) in summary.counts.iter() {
+    for (noun, count) in summary.counts.iter().filter(|(_, count)| count.planned > 0) {
         let left = count.planned - count.done;
         tried.push(format_count(count.done, noun));
         remaining.extend((left > 0).then(|| format_count(left, noun)));
@@ -118,6 +131,8 @@ pub(super) fn print_summary(
         vec![String::new()],
         format_row("tried", &tried, paint),
         format_row("remaining", &remaining, paint),
+        format_screened(summary.screened, paint),
+        format_facts(&summary.notes, paint),
         format_notes("vacuous", &summary.vacuous, paint),
         format_notes("excused", &summary.excused, paint),
         format_notes("warned", &summary.warned, paint),

@@ -27,6 +27,7 @@ pub(in crate::syscall) fn listen(cx: &mut Context<'_>, fd: Fd, backlog: u32) -> 
         return unix::listen(cx, fd, backlog);
     };
     cx.node.network.listen(socket.inet.ok_or(Errno::OPNOTSUPP)?.id, backlog as usize)?;
+    cx.node.report_go_server(cx.tid);
     ok(0)
 }
 

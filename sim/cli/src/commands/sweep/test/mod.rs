@@ -155,6 +155,7 @@ impl Test {
             result.coverage = search.covered();
             let summary = search.summary();
             (result.excused, result.failed) = (summary.excused, summary.failed);
+            result.notes = summary.notes;
         }
         self.inventory.complete(&mut result.coverage, seeds);
         result.seeds = state.seeds.as_ref().map_or(0, |seeds| seeds.history.count);

@@ -1,6 +1,6 @@
 //! Formats the parts of a test's report that a sweep lacks.
 
-use crate::commands::sweep::pairs::format_notes;
+use crate::commands::sweep::pairs::{format_facts, format_notes, format_screened};
 use crate::host::console::OutputStyle;
 use crate::host::exit::Exit;
 use crate::ops::test_result::{TestResult, warning_file};
@@ -54,7 +54,7 @@ impl TestResult {
         let mut tried = Vec::new();
         for (kind, count) in &self.coverage.experiments {
             let (done, planned) = (format_number(count.done), format_number(count.planned));
-            tried.push(format!("{done} of {planned} {kind}"));
+            tried.push(format!("{done} of {planned} {}", kind.replace('_', " ")));
         }
         if self.coverage.earlier > 0 {
             tried.push(format!(
@@ -63,6 +63,8 @@ impl TestResult {
             ));
         }
         lines.extend(format_row("tried", &tried, paint));
+        lines.extend(format_screened(self.coverage.screened, paint));
+        lines.extend(format_facts(&self.notes, paint));
         lines.extend(format_notes("excused", &self.excused, paint));
         lines.extend(format_notes("failed", &self.failed, paint));
         let masked =

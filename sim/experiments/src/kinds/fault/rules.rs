@@ -1,0 +1,243 @@
+//! Decides what the result of a fault means. The guide has these rules as a table, in this order.
+
+use super::{Disruption, Fault};
+use crate::differences::{Change, Difference, compare};
+use crate::judge::{Judge, Nearest};
+use crate::kinds::Kind;
+use crate::references::Variation;
+use crate::resource::{self, Resource};
+use crate::trial::ACCEPTED;
+use crate::verdict::describe_replies;
+use crate::{Point, Reason, Trial, Verdict, background, lost_setup, recovery};
+use squall_engine::scenario::Waiver;
+use squall_engine::subject::PlanError;
+
+const WRITE_LOST: Reason = Reason::Violation("write-lost");
+const STUCK: Reason = Reason::Violation("stuck");
+const APPLIED_TWICE: Reason = Reason::Violation("applied-twice");
+const NOT_IDEMPOTENT: Reason = Reason::Violation("not-idempotent");
+const OTHER: Reason = Reason::Warning(Waiver::PartialEffect);
+
+/// A trial with one request, and the reference from which it differs.
+struct Case<'a> {
+    fault: &'a Fault,
+    judge: &'a Judge<'a>,
+    trial: &'a Trial,
+    nearest: &'a Nearest,
+}
+
+/// A rule that applies, and the differences to which it applies.
+type Finding = Option<(Reason, Vec<Difference>)>;
+
+fn to_finding(reason: Reason, differences: Vec<Difference>) -> Finding {
+    (!differences.is_empty()).then_some((reason, differences))
+}
+
+impl Case<'_> {
+    fn is_acknowledged(&self) -> bool {
+        let operation = &self.judge.experiment.requests[0].operation;
+        self.trial.replies[&0].is_success() && !self.judge.experiment.volatile.contains(operation)
+    }
+
+    fn is_accepted(&self) -> bool {
+        self.trial.replies[&0].status == ACCEPTED
+    }
+
+    fn select(&self, is_selected: impl Fn(&Difference) -> bool) -> Vec<Difference> {
+        self.nearest.differences.iter().filter(|own| is_selected(own)).cloned().collect()
+    }
+
+    /// Returns how another sequential run differs from the nearest one.
+    fn compare_with(
+        &self,
+        order: &[u32],
+        variation: &Variation,
+    ) -> Result<Vec<Difference>, PlanError> {
+        let other = self.judge.reference(order, variation)?.unwrap_or_default();
+        Ok(compare(&self.judge.masks, &other.state, &self.nearest.reference.state))
+    }
+
+    /// Returns the differences that overlap one of `relevant` in a read that the request changes.
+    fn select_changed(&self, mut relevant: Vec<Difference>) -> Result<Vec<Difference>, PlanError> {
+        let changed = self.judge.list_changed(&self.nearest.reference)?;
+        relevant.retain(|difference| changed.contains(difference.operation()));
+        Ok(self.select(|own| relevant.iter().any(|other| own.overlaps(&other.field))))
+    }
+
+    /// Returns the differences in the resource that the request has addressed or created.
+    fn list_own(&self) -> Result<Vec<Difference>, PlanError> {
+        let Judge { config, masks, experiment, .. } = self.judge;
+        let operation = &experiment.requests[0].operation;
+        let [own, expected] = [self.trial, &self.nearest.reference].map(|run| {
+            let resource = Resource { operation, write: &run.replies[&0], labels: &run.addressed };
+            resource::select(config, masks, &resource, run)
+        });
+        self.select_changed(compare(masks, &own, &expected))
+    }
+
+    /// Returns the differences in the values of data that exists only because of the request.
+    fn list_caused(&self) -> Result<Vec<Difference>, PlanError> {
+        let without = self.judge.reference(&[], &Variation::Plain)?.unwrap_or_default();
+        let [with, without] = [&self.nearest.reference, &without]
+            .map(|reference| self.judge.masks.count_occurrences(&reference.state));
+        Ok(self.select(|own| {
+            own.change == Change::Value && with.get(&own.field) > without.get(&own.field)
+        }))
+    }
+
+    /// Returns the differences of the states that the run without the fault passes through.
+    fn list_passing(&self) -> Result<Vec<Difference>, PlanError> {
+        let mut all = self.compare_with(&[0], &Variation::Unfinished(None))?;
+        if matches!(self.fault.at, Point::Shape { .. }) {
+            for is_delivered in [false, true] {
+                let moment = Some((self.fault.at.clone(), is_delivered));
+                all.extend(self.compare_with(&[0], &Variation::Unfinished(moment))?);
+            }
+        }
+        Ok(all)
+    }
+
+    fn find_lost_or_stuck(&self) -> Result<Finding, PlanError> {
+        if !self.is_acknowledged() {
+            return Ok(None);
+        }
+        let (mut own, initial) = (self.list_own()?, self.compare_with(&[], &Variation::Plain)?);
+        let is_lost = |difference: &Difference| difference.change != Change::Value;
+        let is_untouched = own.iter().all(|difference| difference.is_among(&initial));
+        if own.iter().any(is_lost) || !own.is_empty() && is_untouched {
+            own.sort_by_key(|difference| !is_lost(difference));
+            return Ok(if self.is_accepted() { None } else { Some((WRITE_LOST, own)) });
+        }
+        own.extend(
+            self.list_caused()?
+                .into_iter()
+                .filter(|other| !other.is_among(&own))
+                .collect::<Vec<_>>(),
+        );
+        if own.is_empty() {
+            return Ok(None);
+        }
+        let passing = [initial, self.list_passing()?].concat();
+        let is_stuck = own.iter().all(|difference| difference.is_among(&passing));
+        Ok(is_stuck.then_some((STUCK, own)))
+    }
+
+    fn find_lost_setup(&self) -> Result<Finding, PlanError> {
+        let Some(field) = lost_setup::find_lost_field(self.judge, self.trial)? else {
+            return Ok(None);
+        };
+        let mut differences = self.nearest.differences.clone();
+        differences.sort_by_key(|difference| !difference.overlaps(&field));
+        Ok(Some((WRITE_LOST, differences)))
+    }
+
+    fn is_applied_twice(&self) -> Result<bool, PlanError> {
+        if self.fault.repeats {
+            return Ok(false);
+        }
+        let [once, twice] =
+            [&[0][..], &[0, 0]].map(|order| self.judge.reference(order, &Variation::Plain));
+        let Some((once, twice)) = once?.zip(twice?) else { return Ok(false) };
+        let [own, doubled] =
+            [self.trial, &twice].map(|run| compare(&self.judge.masks, &run.state, &once.state));
+        // A trial without the request's effect also differs, for example in a flag that toggles.
+        let initial = self.judge.reference(&[], &Variation::Plain)?.unwrap_or_default();
+        let initial = compare(&self.judge.masks, &initial.state, &once.state);
+        Ok(own.iter().all(|difference| difference.is_among(&doubled))
+            && own.iter().any(|difference| !difference.is_among(&initial)))
+    }
+
+    /// Applies the rules of release 0.1.5.
+    fn apply_released_rules(&self) -> Result<Finding, PlanError> {
+        if !self.is_acknowledged() || self.is_accepted() {
+            return Ok(None);
+        }
+        Ok(to_finding(WRITE_LOST, self.list_own()?))
+    }
+
+    fn apply_rules(&self) -> Result<Finding, PlanError> {
+        if self.fault.repeats && self.is_acknowledged() {
+            let changed = self.select_changed(self.nearest.differences.clone())?;
+            if !changed.is_empty() || !self.judge.experiment.is_revised() {
+                return Ok(to_finding(NOT_IDEMPOTENT, changed));
+            }
+        }
+        if !self.judge.experiment.is_revised() {
+            return self.apply_released_rules();
+        }
+        if let Some(finding) = self.find_lost_or_stuck()? {
+            return Ok(Some(finding));
+        }
+        if let Some(finding) = self.find_lost_setup()? {
+            return Ok(Some(finding));
+        }
+        if self.is_applied_twice()? {
+            return Ok(Some((APPLIED_TWICE, self.nearest.differences.clone())));
+        }
+        Ok(to_finding(recovery::STILL_FAILS, self.select(|own| own.change == Change::Error)))
+    }
+
+    /// Returns true if release 0.1.5 has this experiment, and reports it as `write-lost`. Baselines
+    /// know the failure by that code.
+    fn has_released_code(&self) -> Result<bool, PlanError> {
+        Ok(!self.judge.experiment.settles
+            && !self.fault.repeats
+            && self.apply_released_rules()?.is_some())
+    }
+}
+
+pub(super) fn classify(
+    fault: &Fault,
+    judge: &Judge<'_>,
+    trial: &Trial,
+    nearest: &mut Nearest,
+) -> Result<Reason, PlanError> {
+    if fault.disruption == Disruption::PauseAndSend {
+        return Ok(OTHER);
+    }
+    let case = Case { fault, judge, trial, nearest };
+    let Some((rule, differences)) = case.apply_rules()? else { return Ok(OTHER) };
+    let reason = if case.has_released_code()? { WRITE_LOST } else { rule };
+    nearest.differences = differences;
+    if rule == APPLIED_TWICE {
+        nearest.remark = Some("Sending A twice has this result.".to_string());
+    } else if rule != NOT_IDEMPOTENT && judge.experiment.is_revised() {
+        let delay = recovery::wait_for_reads(judge, nearest)?;
+        nearest.remark = Some(delay.describe());
+        return Ok(delay.to_reason(reason));
+    }
+    Ok(reason)
+}
+
+/// Applies the rules that need no difference in the data.
+pub(super) fn review(
+    fault: &Fault,
+    judge: &Judge<'_>,
+    trial: &Trial,
+    nearest: &Nearest,
+    verdict: &mut Verdict,
+) -> Result<(), PlanError> {
+    let is_decided = verdict.failure.as_ref().is_some_and(|failure| failure.reason != OTHER);
+    if !judge.experiment.is_revised() || trial.reached.is_none() || is_decided {
+        return Ok(());
+    }
+    let context = |problem: String| {
+        let cause = fault.describe(&judge.experiment, trial).unwrap_or_default();
+        format!("{}, and {problem}. {cause}", describe_replies(trial))
+    };
+    let mut references = Vec::new();
+    for order in fault.allowed_orders(judge.experiment.clients(), trial) {
+        references.push(recovery::find_later_reply(judge, &order)?);
+    }
+    if let Some(later) = trial.later.first()
+        && later.has_failed()
+        && references.iter().all(|reply| reply.as_ref().is_some_and(|own| own.is_success()))
+    {
+        let sentence = context(later.describe_failure());
+        return recovery::report_request(judge, 0, later, sentence, verdict);
+    }
+    if !fault.repeats && trial.replies.values().all(|reply| reply.is_success()) {
+        background::compare_calls(judge, trial, &nearest.reference, &context, verdict)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,196 @@
+//! Tests what statements and rows add: the order of holds, screening, and the comparison of rows.
+
+use super::revised::verdict;
+use super::search::{kind_of, run, start};
+use super::services::{Service, Statement, statement};
+use super::transcript::experiment;
+use crate::conflicts::Promise;
+use crate::screening::Screening;
+use crate::survey::Survey;
+use crate::traffic::{Call, Response};
+use crate::{Experiment, History, Point, Selection, Step};
+use expect_test::expect;
+use serde_json::{Value, json};
+
+const CREATE: Statement = Statement {
+    text: "INSERT INTO lists",
+    run: |data, handler| {
+        *data.row("list") += 1;
+        let row = json!({ "id": *data.row("list"), "created": data.now.as_nanos() });
+        data.table("lists").push(row.clone());
+        handler.body = row;
+    },
+};
+const FIND: Statement = Statement {
+    text: "SELECT 1 FROM lists",
+    run: |data, handler| {
+        handler.end_if(data.table("lists").iter().all(|row| row["id"] != handler.args["id"]), 404);
+    },
+};
+const ADD: Statement = Statement {
+    text: "INSERT INTO notes",
+    run: |data, handler| {
+        *data.row("note") += 1;
+        let row = json!({ "id": *data.row("note"), "list": handler.args["id"] });
+        data.table("notes").push(row);
+    },
+};
+const ADD_IF_FOUND: Statement = Statement {
+    text: "INSERT INTO notes SELECT 1 FROM lists",
+    run: |data, handler| {
+        (FIND.run)(data, handler);
+        if handler.status.is_none() {
+            (ADD.run)(data, handler);
+        }
+    },
+};
+const REMOVE: Statement = Statement {
+    text: "DELETE FROM notes; DELETE FROM lists",
+    run: |data, handler| {
+        data.table("notes").retain(|row| row["list"] != handler.args["id"]);
+        data.table("lists").retain(|row| row["id"] != handler.args["id"]);
+    },
+};
+const PING: Statement = Statement { text: "SELECT 1", run: |_, _| {} };
+
+/// Lists of notes. No read shows a note.
+fn notes(add: &[Statement]) -> Service {
+    let show = statement("SELECT id FROM lists", |data, handler| {
+        handler.body = data.table("lists").clone().into();
+    });
+    let on_list = |http| json!({ "http": http, "args": { "id": { "result": "write/id" } } });
+    let mut service = Service::new(&[CREATE], show)
+        .with("add", on_list("POST /lists/{id}"), add)
+        .with("remove", on_list("DELETE /lists/{id}"), &[PING, PING, PING, REMOVE]);
+    service.has_sql = true;
+    service
+}
+
+fn hold(operations: &[&str], call: u32) -> Value {
+    let mut experiment = experiment(operations, json!({ "hold": { "call": call } }));
+    experiment["setup"] = json!(["write"]);
+    experiment
+}
+
+#[test]
+fn row_that_no_order_leaves_is_a_warning() {
+    let (racy, orphan) = (notes(&[FIND, ADD]), hold(&["add", "remove"], 1));
+    expect![[r#"
+        rows-differ: table:notes, after add+remove
+        because: A (`POST /lists/{id}`) got status 200 and B (`DELETE /lists/{id}`) got status 200, and then the table `notes` has the row {"id":1,"list":1}. The nearest sequential run, A then B, has no such row. A was held between `SELECT 1 FROM lists` and `INSERT INTO notes`. No read shows this.
+    "#]].assert_eq(&verdict(&racy, orphan.clone(), 1));
+    assert!(verdict(&racy, orphan.clone(), 0).starts_with("passed"));
+    assert!(verdict(&notes(&[FIND, ADD_IF_FOUND]), orphan, 1).starts_with("passed"));
+}
+
+#[test]
+fn column_is_named_with_its_row_and_can_be_ignored_by_both() {
+    let read = statement("SELECT size FROM notes", |data, handler| {
+        handler.read = data.table("notes").first().map_or(0, |row| row["size"].as_i64().unwrap());
+    });
+    let write = statement("UPDATE notes SET size", |data, handler| {
+        *data.table("notes") = vec![json!({ "id": "all", "size": handler.read + 1 })];
+    });
+    let mut service = notes(&[read, write]);
+    expect![[r#"
+        rows-differ: table:notes/*/size, after add+add
+        because: A (`POST /lists/{id}`) got status 200 and B (`POST /lists/{id}`) got status 200, and then the row `all` of the table `notes` has 1 in `size`. The nearest sequential run, A then B, has 2. A was held between `SELECT size FROM notes` and `UPDATE notes SET size`. No read shows this.
+    "#]].assert_eq(&verdict(&service, hold(&["add", "add"], 1), 1));
+    for (entry, is_ignored) in [
+        ("table:notes", true),
+        ("table:notes/*/size", true),
+        ("table:*/*/size", true),
+        ("table:notes/all", true),
+        ("table:notes/all/size", true),
+        ("table:notes/other", false),
+        ("table:notes/all/id", false),
+        ("table:lists", false),
+    ] {
+        service.config["compare"] = json!({ "ignore": [entry] });
+        let verdict = verdict(&service, hold(&["add", "add"], 1), 1);
+        assert_eq!(verdict.starts_with("rows-differ"), !is_ignored, "{entry}: {verdict}");
+    }
+}
+
+fn screen(service: &Service) -> (Vec<Experiment>, Screening) {
+    let mut search = start(service, Selection::default(), History::default());
+    let tried = run(&mut search, service, 1, usize::MAX);
+    assert_eq!(search.summary().screened, 0);
+    (tried, search.history().screening)
+}
+
+#[test]
+fn suspect_of_screening_is_the_first_hold_to_run() {
+    let (tried, screening) = screen(&notes(&[PING, FIND, PING, ADD, PING]));
+    let first = tried.iter().find(|experiment| kind_of(experiment) == "holds").unwrap();
+    assert_eq!((screening.suspects.len(), first.name()), (1, "add+remove".to_string()));
+    assert_eq!(json!(first.schedule), json!({ "hold": { "call": 3 } }));
+    let (_, screening) = screen(&notes(&[PING, FIND, PING, ADD_IF_FOUND, PING]));
+    assert!(screening.suspects.is_empty() && !screening.clean.is_empty(), "{screening:?}");
+}
+
+#[test]
+fn screened_experiment_counts_as_remaining() {
+    let service = notes(&[FIND, ADD_IF_FOUND]);
+    let mut search = start(&service, Selection::default(), History::default());
+    assert_eq!(kind_of(&run(&mut search, &service, 1, 1)[0]), "screens");
+    let covered = search.covered();
+    assert!(covered.screened > 0 && covered.total().done == 0 && !covered.has_compared);
+}
+
+fn survey(statements: &[&str]) -> Survey {
+    let mut is_in_transaction = false;
+    let to_step = |(index, statement): (u32, &&str)| {
+        let verb = statement.split(' ').next().unwrap().to_string();
+        is_in_transaction = verb == "BEGIN" || is_in_transaction && verb != "COMMIT";
+        let call = Call { statement: statement.to_string(), ..Call::new("mysql", verb, "".into()) };
+        let response = Some(Response { is_in_transaction, ..Response::default() });
+        Step { point: Some(Point::Call(index)), call: Some(call), response, ..Step::default() }
+    };
+    Survey::of_steps(&Vec::from_iter((0..).zip(statements).map(to_step)))
+}
+
+#[test]
+fn holds_are_ordered_by_conflicts_and_none_is_discarded() {
+    let statements = [
+        "PING",
+        "SELECT * FROM tokens",
+        "SELECT * FROM users",
+        "BEGIN",
+        "SELECT * FROM teams",
+        "PREPARE UPDATE users",
+        "UPDATE users SET admin = 0",
+        "COMMIT",
+        "SELECT * FROM users",
+        "INSERT INTO log",
+    ];
+    let (own, other) = (survey(&statements), survey(&["DELETE FROM users", "INSERT INTO log"]));
+    let mut lines = String::new();
+    for hold in own.rank_holds(&other) {
+        let Point::Call(index) = hold.access.point else { unreachable!("there are only calls") };
+        lines += &format!("{:?}: {}\n", hold.promise, statements[index as usize]);
+    }
+    expect![[r#"
+        StaleRead: UPDATE users SET admin = 0
+        BeforeWrite: COMMIT
+        BeforeRead: SELECT * FROM users
+        Unlikely: INSERT INTO log
+        Unlikely: SELECT * FROM users
+        Unlikely: SELECT * FROM tokens
+        Redundant: PREPARE UPDATE users
+        Redundant: SELECT * FROM teams
+        Redundant: BEGIN
+        Redundant: PING
+    "#]]
+    .assert_eq(&lines);
+    assert_eq!(own.list_early_commits(), [Point::Call(7)]);
+}
+
+#[test]
+fn calls_without_statements_keep_their_order() {
+    let to_step = |index| Step { point: Some(Point::Call(index)), ..Step::default() };
+    let own = Survey::of_steps(&Vec::from_iter((0..3).map(to_step)));
+    let holds =
+        own.rank_holds(&own).into_iter().map(|hold| (hold.access.point.clone(), hold.promise));
+    assert!(holds.eq([2, 1, 0].map(|index| (Point::Call(index), Promise::Unknown))));
+}
