@@ -52,7 +52,7 @@ class ServiceBug:
 
     def explains(self, signature: str, operations: str, differing_field: str) -> bool:
         return (
-            signature == self.signature
+            fnmatchcase(signature, self.signature)
             and operations in self.operations
             and any(fnmatchcase(differing_field, pattern) for pattern in self.fields)
         )

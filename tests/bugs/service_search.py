@@ -22,6 +22,7 @@ from service_catalogue import Service
 # The fingerprints of failures include the scenario's path, so it is the same in every run.
 SCENARIO = "scenario.toml"
 DERIVED_SCENARIO = "derived.toml"
+ROWS_DIFFER = "rows-differ"
 EXIT_INTERRUPTED = 130
 # Passed, violated and undecided.
 EXITS_OF_A_SEARCH = (0, 1, 4)
@@ -131,6 +132,10 @@ class Search:
         measurement.operations_hash = short_hash(json.dumps(operations, sort_keys=True).encode())
 
         arguments = search_arguments(self.out)
+        warnings = subprocess.check_output([self.squall, "describe", "warnings"], text=True)
+        if ROWS_DIFFER in warnings:
+            # Only a violation has a repro, whose file shows when it was found.
+            arguments.append(f"--set=checks.deny={json.dumps([ROWS_DIFFER])}")
         if only is not None:
             ignored = [name for name in derived if name not in only and name not in skipped]
             arguments.append(f"--set=config.compare.ignore={json.dumps(ignored)}")

@@ -20,7 +20,8 @@ mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
 use operations::{
-    api, comparisons, descriptions, learned, observations, released, test_command, verdicts,
+    api, background, comparisons, descriptions, learned, observations, released, test_command,
+    verdicts,
 };
 use std::process::{Command, ExitCode};
 
@@ -47,6 +48,13 @@ fn server_trials(skip: bool) -> impl IntoIterator<Item = Trial> {
         operations::commands_run_among_the_requests_of_the_redis_client,
         operations::gateway_requests_run_among_those_of_the_etcd_client,
     ];
+    trials.map(|trial| trial.with_ignored_flag(skip))
+}
+
+/// Returns the tests that need Go. They are ignored unless it is installed.
+fn go_trials(skip: bool) -> impl IntoIterator<Item = Trial> {
+    let skip = skip || Command::new("go").arg("version").output().is_err();
+    let trials = trials![background::stall_at_a_lock_shows_a_race_in_memory,];
     trials.map(|trial| trial.with_ignored_flag(skip))
 }
 
@@ -106,6 +114,10 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         api::derived_operations_find_lost_writes_that_the_control_keeps,
         api::trial_takes_overrides_and_survives_an_operation_that_ends_the_server,
         api::read_back_waits_for_a_value_in_a_shared_session,
+        background::job_of_a_killed_worker_is_stuck,
+        background::faults_of_dependencies_and_clients_show_their_bugs,
+        background::paused_replica_writes_after_the_other,
+        background::rows_show_a_lost_update_that_no_read_does,
         comparisons::pairs_find_a_lost_update_whose_fix_verifies,
         comparisons::pair_may_find_work_in_progress,
         comparisons::pairs_of_rejected_requests_are_vacuous,
@@ -221,6 +233,6 @@ fn main() -> ExitCode {
     let traced = traced.into_iter().chain(container_trials()).chain(api_trials());
     let traced = traced.chain(released_trials());
     let trials = untraced_trials().chain(traced.map(|trial| trial.with_ignored_flag(skip)));
-    let trials = trials.chain(server_trials(skip)).chain(slow_trials());
+    let trials = trials.chain(server_trials(skip)).chain(go_trials(skip)).chain(slow_trials());
     libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
 }

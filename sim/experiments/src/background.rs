@@ -139,10 +139,7 @@ pub(crate) fn compare_calls(
 ) -> Result<(), PlanError> {
     for (route, CallCount { server, accepted: expected }) in &reference.calls {
         let actual = trial.calls.get(route).map_or(0, |count| count.accepted);
-        if actual == *expected
-            || judge.masks.is_skipped(route)
-            || list_idle_shapes(judge)?.is_none_or(|idle| idle.contains(route))
-        {
+        if actual == *expected || list_idle_shapes(judge)?.is_none_or(|idle| idle.contains(route)) {
             continue;
         }
         if actual > *expected {

@@ -118,7 +118,7 @@ pub(crate) fn list_accesses(steps: &[Step]) -> Vec<Access> {
     accesses
 }
 
-/// Removes the accesses that no hold or fault will use. `listed` has the points that are always tried.
+/// Removes the accesses that no hold or fault will use. The points in `listed` are always tried.
 pub(crate) fn trim(accesses: &mut Vec<Access>, listed: &[Point]) {
     accesses.retain(|access| access.uses_data() || listed.contains(&access.point));
     let mut excess = accesses.len().saturating_sub(ACCESSES_MAX);

@@ -33,6 +33,8 @@ impl Surveyed {
 pub(crate) enum Stage {
     /// An experiment that screening suspects, or a survey that it needs.
     Suspect,
+    /// The same, for a suspect that probably shows the race of an earlier one.
+    SimilarSuspect,
     /// A write with itself, which needs no survey.
     Twins,
     Survey,
@@ -225,7 +227,7 @@ impl Operations {
 
 pub(crate) struct Planning<'a> {
     pub(crate) operations: &'a Operations,
-    /// The surveys so far. A kind may use only those of its requests, and the plain requests of their
+    /// The surveys so far. A kind may use those of its requests, and the plain ones of their
     /// operations and their setup. For a rejected request, it may use all of that operation.
     pub(crate) surveyed: &'a [Surveyed],
 }

@@ -11,7 +11,7 @@ impl Stage {
         match self {
             Stage::Suspect => 0,
             Stage::Survey | Stage::FirstScreens => 1,
-            Stage::Twins | Stage::SameResource => 2,
+            Stage::SimilarSuspect | Stage::Twins | Stage::SameResource => 2,
             Stage::SameRead | Stage::Conflicting | Stage::Screens => 4,
             Stage::FirstFaults | Stage::Unrelated | Stage::Background | Stage::DependencyFaults => {
                 6
@@ -21,7 +21,7 @@ impl Stage {
             Stage::UnrelatedHolds | Stage::MoreDependencyFaults | Stage::Bursts => 16,
             Stage::RedundantHolds | Stage::MoreStalls => 24,
             Stage::AfterFailure => 100,
-            Stage::Idle => 200,
+            Stage::Idle => 120,
         }
     }
 
@@ -29,6 +29,7 @@ impl Stage {
     fn lane(self) -> Option<&'static str> {
         match self {
             Stage::Suspect => Some("suspects"),
+            Stage::SimilarSuspect => Some("similar"),
             Stage::Locks => Some("locks"),
             Stage::Background => Some("background"),
             Stage::DependencyFaults | Stage::MoreDependencyFaults => Some("dependencies"),
@@ -86,16 +87,17 @@ impl Queue {
         lane.entries.insert(priority, (identity, entry));
     }
 
-    /// Moves the selected experiments to the front.
-    pub(crate) fn promote(&mut self, is_selected: &dyn Fn(Identity, &Entry) -> bool) {
-        let mut selected = Vec::new();
+    /// Moves each experiment for which `choose` returns an earlier stage to that stage.
+    pub(crate) fn promote(&mut self, choose: &dyn Fn(Identity, &Entry) -> Option<Stage>) {
+        let is_promoted = |_: &Priority, (identity, entry): &mut (Identity, Entry)| {
+            let stage = choose(*identity, entry).filter(|stage| *stage < entry.stage);
+            stage.inspect(|stage| entry.stage = *stage).is_some()
+        };
+        let mut promoted = Vec::new();
         for lane in self.lanes.values_mut() {
-            selected.extend(
-                lane.entries.extract_if(.., |_, (identity, entry)| is_selected(*identity, entry)),
-            );
+            promoted.extend(lane.entries.extract_if(.., is_promoted));
         }
-        for (priority, (identity, mut entry)) in selected {
-            entry.stage = Stage::Suspect;
+        for (priority, (identity, entry)) in promoted {
             self.push(identity, entry, priority.last_tried);
         }
     }

@@ -238,7 +238,9 @@ impl Script<'_, '_> {
         let calls =
             self.prepare(setup, requests, trial).map_err(|reply| reply.describe_failure())?;
         let Performance { replies, reached, steps } = self.perform(&calls);
-        background::count_calls(&steps, &mut trial.calls);
+        if self.has_fault_rules() || *schedule == Schedule::Reference(Variation::Idle) {
+            background::count_calls(&steps, &mut trial.calls);
+        }
         trial.reached = reached;
         if !matches!(schedule, Schedule::Reference(_)) {
             trial.steps = steps;

@@ -10,7 +10,7 @@ use crate::kinds::{KINDS, Name, Role, STANDALONE_KINDS, Schedule, list_for_calls
 use crate::operations::{is_read, is_write, list_usable};
 use crate::planning::{Entry, Operations, Planning, Selected, Stage, Surveyed, is_in_shard};
 use crate::queue::Queue;
-use crate::screening::Screening;
+use crate::screening::{Screening, Suspect};
 use crate::summary::Covered;
 use crate::survey::{self, Survey};
 use crate::{Class, Experiment, Summary};
@@ -167,7 +167,7 @@ impl Search {
         search.plan_surveys(&writes, &reads);
         search.plan_repetitions();
         search.plan_surveyed();
-        search.promote_suspects(&search.history.screening.clone());
+        search.promote_suspects();
         Ok(search)
     }
 
@@ -242,8 +242,10 @@ impl Search {
                 self.followed.push((identity, base.clone()));
             }
             let screening_key = entry.screening_key;
-            if screening_key.is_some_and(|key| self.history.screening.suspects.contains_key(&key)) {
-                entry.stage = Stage::Suspect;
+            if let Some(suspect) =
+                screening_key.and_then(|key| self.history.screening.suspects.get(&key))
+            {
+                entry.stage = suspect.stage();
             }
             self.planned.push(Planned { identity, kind, base, screening_key });
             if is_due {
@@ -307,14 +309,19 @@ impl Search {
     }
 
     /// Lets the suspects run next, or else the surveys that they need.
-    fn promote_suspects(&mut self, Screening { suspects, .. }: &Screening) {
-        let surveys = BTreeSet::from_iter(suspects.values().flatten());
-        if !suspects.is_empty() {
-            self.queue.promote(&|identity, entry| {
-                surveys.contains(&identity)
-                    || entry.screening_key.is_some_and(|key| suspects.contains_key(&key))
-            });
+    fn promote_suspects(&mut self) {
+        let (suspects, mut surveys) = (&self.history.screening.suspects, BTreeMap::new());
+        for suspect in suspects.values() {
+            for survey in &suspect.surveys {
+                let stage = surveys.entry(*survey).or_insert(suspect.stage());
+                *stage = suspect.stage().min(*stage);
+            }
         }
+        self.queue.promote(&|identity, entry| match entry.screening_key {
+            _ if entry.stage == Stage::AfterFailure => None,
+            Some(key) => suspects.get(&key).map(Suspect::stage),
+            None => surveys.get(&identity).copied(),
+        });
     }
 
     /// Returns the next experiment. The findings of earlier searches come first.
@@ -387,8 +394,11 @@ impl Search {
             self.history.surveys.extend(survey.map(|survey| (identity, survey)));
             self.plan_surveyed();
         } else if let Some(screening) = Screening::of_comparison(comparison) {
-            self.promote_suspects(&screening);
+            let has_suspects = !screening.suspects.is_empty();
             self.history.screening.merge(screening);
+            if has_suspects {
+                self.promote_suspects();
+            }
         }
         if has_failed {
             let weight = if violation.is_some() { WARNINGS_MAX } else { 1 };

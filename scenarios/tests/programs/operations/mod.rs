@@ -1,6 +1,7 @@
 //! Tests `[config.operations]` on a small HTTP service with planted bugs, and on a client program.
 
 pub(crate) mod api;
+pub(crate) mod background;
 pub(crate) mod comparisons;
 pub(crate) mod descriptions;
 pub(crate) mod learned;

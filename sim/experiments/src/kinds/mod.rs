@@ -228,7 +228,9 @@ macro_rules! kinds {
             /// Returns the name of the kind, or `None` for a reference.
             pub(crate) fn name(&self) -> Option<Name> {
                 match self {
-                    Schedule::Survey | Schedule::Background | Schedule::Locks => Some(crate::survey::NAME),
+                    Schedule::Survey | Schedule::Background | Schedule::Locks => {
+                        Some(crate::survey::NAME)
+                    }
                     Schedule::Reference(_) => None,
                     $(Schedule::$Kind(_) => Some($module::$Kind::name()),)+
                     $(Schedule::$Standalone(_) => Some($own::$Standalone::name()),)+

@@ -121,10 +121,16 @@ impl Tolerance {
         }
     }
 
-    pub(super) fn accepts(&self, one: &Changes, other: &Changes) -> bool {
-        let is_accepted = |field: &String| {
-            one.compare(other, field) <= self.0.get(field).copied().unwrap_or_default()
-        };
-        one.list_fields(other).into_iter().all(is_accepted)
+    /// Returns the fields at which two rounds differ more than sequential ones do.
+    pub(super) fn list_differences<'c>(
+        &self,
+        one: &'c Changes,
+        other: &'c Changes,
+    ) -> BTreeSet<&'c String> {
+        let mut fields = one.list_fields(other);
+        fields.retain(|field| {
+            one.compare(other, field) > self.0.get(*field).copied().unwrap_or_default()
+        });
+        fields
     }
 }

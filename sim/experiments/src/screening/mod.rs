@@ -34,8 +34,23 @@ pub(crate) struct Screen {
 pub(crate) struct Screening {
     /// The experiments that had the result of a sequential round.
     pub(crate) clean: BTreeSet<u64>,
-    /// The others, each with the surveys that it needs.
-    pub(crate) suspects: BTreeMap<u64, BTreeSet<Identity>>,
+    pub(crate) suspects: BTreeMap<u64, Suspect>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Suspect {
+    /// The surveys that the experiment needs.
+    pub(crate) surveys: BTreeSet<Identity>,
+    /// A hash of the held step and of the fields that differ.
+    symptom: u64,
+    /// Whether an earlier suspect has the same symptom.
+    is_similar: bool,
+}
+
+impl Suspect {
+    pub(crate) fn stage(&self) -> Stage {
+        if self.is_similar { Stage::SimilarSuspect } else { Stage::Suspect }
+    }
 }
 
 impl Screening {
@@ -45,7 +60,10 @@ impl Screening {
 
     pub(crate) fn merge(&mut self, mut other: Screening) {
         self.clean.append(&mut other.clean);
-        self.suspects.append(&mut other.suspects);
+        for (key, suspect) in other.suspects {
+            let is_similar = self.suspects.values().any(|own| own.symptom == suspect.symptom);
+            self.suspects.entry(key).or_insert(Suspect { is_similar, ..suspect });
+        }
     }
 
     pub(crate) fn has(&self, key: u64) -> bool {

@@ -1,13 +1,14 @@
 //! Screens one pair. Each round creates new data, sends the requests, and notes what has changed.
 
 use super::changes::{Changes, Symbols, Tolerance};
-use super::{Screening, list_surveys, to_key};
+use super::{Screening, Suspect, list_surveys, to_key};
 use crate::conflicts::Promise;
 use crate::experiment::Group;
 use crate::judge::list_unexpected;
 use crate::kinds::{Hold, Kind, Order, Simultaneous};
 use crate::operations::has_key;
 use crate::script::{Performance, Script};
+use crate::search::hash;
 use crate::survey::Survey;
 use crate::{Point, Reply, Row, Step, Tables, Watch, rows};
 use serde_json::Value;
@@ -87,7 +88,8 @@ pub(super) fn screen(
             screening.clean.insert(key);
             continue;
         }
-        screening.suspects.insert(key, list_surveys(pair));
+        let (surveys, symptom) = (list_surveys(pair), rounds.to_symptom(&sending, &round));
+        screening.suspects.insert(key, Suspect { surveys, symptom, is_similar: false });
         suspects += 1;
         if suspects == SUSPECTS_MAX {
             break;
@@ -204,7 +206,10 @@ impl Rounds<'_, '_, '_> {
                     .iter()
                     .all(|(client, own)| order.contains(client) || !own.is_success())
                     && list_unexpected(true, &round.replies, &reference.replies).is_empty()
-                    && self.tolerance.accepts(&round.changes, &reference.changes)
+                    && self
+                        .tolerance
+                        .list_differences(&round.changes, &reference.changes)
+                        .is_empty()
             };
             if self.references.iter().any(is_equal) {
                 return Ok(true);
@@ -216,6 +221,17 @@ impl Rounds<'_, '_, '_> {
                 return Ok(false);
             }
         }
+    }
+
+    /// Hashes the held step of a suspect, and the fields in which the nearest reference differs.
+    fn to_symptom(&self, sending: &Sending<'_>, round: &Round) -> u64 {
+        let differences = self
+            .references
+            .iter()
+            .map(|(_, own)| self.tolerance.list_differences(&round.changes, &own.changes));
+        let fields = differences.min_by_key(BTreeSet::len);
+        let point = if let Sending::Held { point, .. } = sending { Some(point) } else { None };
+        hash(&serde_json::json!([point, fields]).to_string())
     }
 
     fn is_repetition_sequential(&mut self, sending: &Sending<'_>) -> Result<bool, Problem> {

@@ -235,7 +235,7 @@ impl System for Scripted<'_> {
 
     fn find_go_server(&self, kind: &str) -> Option<GoServer> {
         let node = initial_nodes_of(kind, &self.run.roster).next()?;
-        Some(GoServer { has_race_detector: *self.run.go_servers.borrow().get(&node)? })
+        Some(GoServer { has_race_detector: self.run.machine(node).go_server? })
     }
 
     fn take_steps(&mut self) -> Vec<Step> {

@@ -71,6 +71,8 @@ pub(crate) struct Machine {
     pub(super) crash_losses: CrashLosses,
     /// Whether the node has written to a disk that can lose power.
     pub(super) has_written: bool,
+    /// If the node's server is a Go program: whether that has the race detector.
+    pub(crate) go_server: Option<bool>,
     ended_commands: u64,
     /// The cached result of [`Machine::crash_states`], with its monotonic time. The next tracer
     /// request clears it.
@@ -115,6 +117,7 @@ impl Machine {
             unfinished: Unfinished::default(),
             crash_losses: CrashLosses::default(),
             has_written: false,
+            go_server: None,
             ended_commands: 0,
             surveyed: None,
         }
@@ -353,6 +356,7 @@ impl Machine {
         self.unfinished.observe(&request, &response);
         self.surveyed = None;
         self.effective_faults = std::mem::take(&mut response.effective_faults);
+        self.go_server = response.go_server.or(self.go_server);
         self.has_written |= response.has_written;
         self.ended_commands += response.exits.len() as u64;
         response.wake = response.wake.map(|at| at.saturating_sub(self.monotonic_offset));

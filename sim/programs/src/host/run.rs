@@ -88,8 +88,6 @@ pub(crate) struct Run {
     pub(crate) interceptor: RefCell<Interceptor>,
     pub(crate) databases: RefCell<Databases>,
     pub(crate) database_tap: RefCell<DatabaseTap>,
-    /// The nodes whose server is a Go program, and whether that has the race detector.
-    pub(crate) go_servers: RefCell<VecMap<NodeId, bool>>,
     health: RefCell<Health>,
     external: RefCell<ExternalClient>,
     interleaving: RefCell<Interleaving>,
@@ -186,7 +184,6 @@ impl Run {
             interceptor: RefCell::default(),
             databases: RefCell::default(),
             database_tap: RefCell::default(),
-            go_servers: RefCell::default(),
             health: RefCell::new(Health::new(config, &roster)),
             external: RefCell::new(ExternalClient::new(plan, config, &roster)),
             rules,
@@ -333,9 +330,6 @@ impl Run {
             self.abort(&error);
         }
         self.unmet_needs.borrow_mut().observe(self, request, &response);
-        self.go_servers
-            .borrow_mut()
-            .extend(response.go_server.map(|has_detector| (node, has_detector)));
         self.log_patterns.read_output(node, &response.output);
         self.health().observe(self, node, request, &mut response);
         self.interleaving().observe(node, &mut response, &self.roster);

@@ -58,16 +58,15 @@ pub(super) fn list_for_points(planning: &Planning<'_>, surveyed: &Surveyed) -> V
 /// Returns the faults of one call, the most promising first. A request's own calls already have
 /// kills and resets.
 fn list_disruptions(call: &DownstreamCall, is_last: bool, has_replica: bool) -> Vec<Disruption> {
-    let mut all = Vec::new();
+    let mut all = match call.transport {
+        Transport::Http => vec![Disruption::Refuse, Disruption::Delay],
+        Transport::Grpc => vec![Disruption::ResetBefore, Disruption::Delay],
+        Transport::Other => Vec::new(),
+    };
     if call.is_background {
         all.extend([Disruption::KillBefore, Disruption::Reset]);
     }
-    match call.transport {
-        Transport::Http => all.push(Disruption::Refuse),
-        Transport::Grpc => all.push(Disruption::ResetBefore),
-        Transport::Other => {}
-    }
-    all.push(Disruption::Delay);
+    all.extend((call.transport == Transport::Other).then_some(Disruption::Delay));
     if call.is_background {
         all.extend((call.transport != Transport::Grpc).then_some(Disruption::ResetBefore));
         // A kill after any other call equals one before the next.
@@ -113,7 +112,8 @@ pub(crate) fn list_for_calls(
                 let second = Request { client: 1, replica: 1, values: 1, ..request.clone() };
                 experiment.requests.push(second);
             }
-            entries.push(Entry::new(stage, distance + index, experiment));
+            let rank = if call.transport == Transport::Other { distance + index } else { index };
+            entries.push(Entry::new(stage, rank, experiment));
         }
     }
     entries
