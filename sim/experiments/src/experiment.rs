@@ -1,7 +1,7 @@
 //! The description of an experiment, as plans store it.
 
 use crate::history::Identity;
-use crate::kinds::{Order, Role, Schedule, stall};
+use crate::kinds::{Order, Role, Schedule, fault, stall};
 use crate::recorded_failure::RecordedFailure;
 use crate::recovery::Extension;
 use serde::{Deserialize, Serialize};
@@ -231,6 +231,10 @@ impl Experiment {
         plan.cluster.clients = clients.unwrap_or_default().max(CLIENTS);
         if self.reads_late || self.settles || plan.cluster.clients > CLIENTS {
             plan.workload.timeout = plan.workload.timeout.max(LONG_TIMEOUT);
+        }
+        if self.reconnects && self.requests.len() > 1 {
+            // The first request must outlast its node's pause, or else it could be left out.
+            plan.workload.timeout += fault::PAUSE;
         }
         if matches!(self.schedule, Schedule::Locks | Schedule::Stall(_)) {
             stall::add_cpus(config.server_kind(&self.requests[0].operation), &mut plan);

@@ -39,8 +39,8 @@ pub(crate) fn faults_of_dependencies_and_clients_show_their_bugs() {
 
 pub(crate) fn paused_replica_writes_after_the_other() {
     let project = super::comparisons::project("paused", STOCK);
-    let sweep = format!("{PAIRS} {NO_PAIRS} --set cluster.nodes.shop=2");
-    project.expect(&sweep, 0, &["partial-effect", "shop1 was paused for 65s before `PUT /stock"]);
+    let sweep = format!("{PAIRS} --set cluster.nodes.shop=2 --set checks.deny=['partial-effect']");
+    project.expect(&sweep, 1, &["workload/partial-effect", "shop1 was paused for 65s before `PUT"]);
 }
 
 pub(crate) fn rows_show_a_lost_update_that_no_read_does() {

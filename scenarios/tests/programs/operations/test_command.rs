@@ -31,7 +31,7 @@ fn run_to_end(project: &Project, arguments: &str, out: &str) {
 
 pub(crate) fn test_repeats_its_findings_and_has_a_baseline() {
     let project = project("test", STOCK);
-    let undecided = "undecided: no failure in 0 of at least 1 experiment and 0 seeds; 0 of 2";
+    let undecided = "undecided: no failure in 0 of at least 3 experiments and 0 seeds; 0 of 2";
     project.expect(&format!("{TEST} --for 1ns"), 4, &[undecided]);
     project.expect(&format!("{TEST} --only /ordrs"), 2, &["did you mean `/orders`?"]);
     run_to_end(&project, "", "squall-out");
@@ -61,7 +61,7 @@ pub(crate) fn warning_of_a_shard_has_a_repro_after_the_merge() {
     for index in [1, 2] {
         run_to_end(&project, &format!("{ignore} --shard {index}/2"), &format!("part-{index}"));
     }
-    let texts = ["no failure and 1 warning in 8 of 8 experiments", "workload/partial-effect"];
+    let texts = ["no failure and 1 warning in 15 of 15 experiments", "workload/partial-effect"];
     project.expect("merge part-1 part-2", 0, &texts);
     project.expect("verify squall-out/warnings", 1, &["STILL FAILS"]);
 }

@@ -8,7 +8,7 @@ use crate::planning::{Entry, Planning, Rescheduling, Stage, Surveyed};
 use crate::script::{HOLD, Performance, ScriptCaller};
 use crate::survey::Survey;
 use crate::verdict::letter;
-use crate::{Action, Call, Experiment, Point, Reason, Trial, Watch, pairing};
+use crate::{Action, Call, Experiment, Point, Reason, Step, Trial, Watch, pairing};
 use serde::{Deserialize, Serialize};
 use squall_engine::subject::PlanError;
 use std::sync::Arc;
@@ -76,7 +76,11 @@ pub(super) fn hold_first(
 
 /// Names the steps around the point that a trial has reached.
 pub(super) fn describe_place(trial: &Trial) -> Option<String> {
-    let points = Vec::from_iter(trial.steps.iter().filter(|step| step.point.is_some()));
+    let is_named = |step: &&Step| {
+        step.is_reached
+            || step.point.is_some() && !step.call.as_ref().is_some_and(|call| call.is_upkeep())
+    };
+    let points = Vec::from_iter(trial.steps.iter().filter(is_named));
     let quote = |index: usize| format!("`{}`", shorten(&points[index].text));
     Some(match points.iter().position(|step| step.is_reached)? {
         0 => format!("before {}", quote(0)),

@@ -2,7 +2,7 @@
 //! entry in `kinds!`.
 
 mod burst;
-mod fault;
+pub(crate) mod fault;
 mod hold;
 mod idle;
 mod rejection;

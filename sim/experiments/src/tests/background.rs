@@ -3,7 +3,7 @@
 use super::revised::verdict;
 use super::search::{kind_of, run, start};
 use super::services::{INCREMENT, SHOW_COUNT, Service, Statement, statement};
-use super::transcript::{experiment, format_verdict};
+use super::transcript::{after_reply, experiment, format_verdict};
 use crate::{History, Selection};
 use expect_test::expect;
 use serde_json::{Value, json};
@@ -166,4 +166,31 @@ fn request_must_not_get_a_server_error_after_an_idle_period() {
         because: The service was idle for 2h, and later `POST /item` gets status 502. It succeeds in the sequential runs. That is still so 2h later.
     "#]].assert_eq(&judge_planned(&expiring::<502>(), "idle_periods"));
     assert_eq!(judge_planned(&expiring::<401>(), "idle_periods"), "passed: not compared\n");
+}
+
+/// Returns the verdict of a kill after the reply, which gives `count` the value `AFTER`.
+fn kill_after_reply<const AFTER: i64>(read: &str) -> String {
+    let show = statement("SELECT", |data, handler| {
+        let count = if data.last_kill.is_some() && *data.variable("is_written") == 0 {
+            AFTER
+        } else {
+            *data.row("count")
+        };
+        handler.body = if count == 0 { json!({}) } else { json!({ "count": count }) };
+    });
+    let write = statement("UPDATE", |data, _| {
+        (*data.row("count"), *data.variable("is_written")) = (1, 1);
+    });
+    let service = Service::new(&[write], show).with("read", json!({ "http": read }), &[show]);
+    let mut experiment = fault(after_reply(), false.into());
+    experiment["settles"] = false.into();
+    verdict(&service, experiment, 1)
+}
+
+#[test]
+fn corrupt_resource_is_lost_but_a_missing_side_effect_is_not_stuck() {
+    let corrupt = kill_after_reply::<-1>("GET /item");
+    assert!(corrupt.starts_with("write-lost: read/count"), "{corrupt}");
+    let missing = kill_after_reply::<0>("GET /other");
+    assert!(missing.starts_with("partial-effect: read/count"), "{missing}");
 }

@@ -4,7 +4,7 @@ use super::{Disruption, Fault};
 use crate::background::{DownstreamCall, Transport};
 use crate::experiment::Request;
 use crate::kinds::Schedule;
-use crate::operations::is_read;
+use crate::operations::{is_ignored_pair, is_read};
 use crate::planning::{Entry, Planning, Stage, Surveyed};
 use crate::survey::Survey;
 use crate::{Experiment, Point};
@@ -87,6 +87,7 @@ pub(crate) fn list_for_calls(
 ) -> Vec<Entry> {
     let (request, roster) = (&single.requests[0], &planning.roster);
     let server = planning.config.server_kind(&request.operation);
+    let can_race = !is_ignored_pair(&planning.config, &request.operation, &request.operation);
     // The survey of the request alone can miss the reads that a slow worker changes.
     let reads = if survey.calls.iter().any(|call| call.is_background) {
         planning.list_all_reads()
@@ -98,8 +99,8 @@ pub(crate) fn list_for_calls(
     let (single, mut entries) = (Experiment { settles: true, ..single }, Vec::new());
     for (distance, call) in survey.calls.iter().rev().enumerate() {
         let kind = roster.find(&call.caller).map_or("", |node| kind_of(node, roster));
-        let has_replica =
-            initial_nodes_of(kind, roster).count() > 1 && (call.is_background || kind == server);
+        let has_replica = initial_nodes_of(kind, roster).count() > 1
+            && (call.is_background || kind == server && can_race);
         let stage = match (call.is_background, call.transport) {
             (true, _) | (_, Transport::Http | Transport::Grpc) => Stage::DependencyFaults,
             (false, Transport::Other) => Stage::MoreDependencyFaults,

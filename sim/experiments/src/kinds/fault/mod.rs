@@ -23,7 +23,7 @@ use squall_engine::units::Span;
 /// The longest delay of a response. It exceeds ordinary timeouts.
 const DELAY_MAX: Span = Span::secs(15);
 /// The length of a pause. It exceeds ordinary leases.
-const PAUSE: Span = Span::secs(65);
+pub(crate) const PAUSE: Span = Span::secs(65);
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -78,10 +78,11 @@ impl Case<'_> {
     /// Returns the differences in the values of data that exists only because of the request.
     fn list_caused(&self) -> Result<Vec<Difference>, PlanError> {
         let without = self.judge.reference(&[], &Variation::Plain)?.unwrap_or_default();
-        let [with, without] = [&self.nearest.reference, &without]
-            .map(|reference| self.judge.masks.count_occurrences(&reference.state));
-        Ok(self.select(|own| {
-            own.change == Change::Value && with.get(&own.field) > without.get(&own.field)
+        let [own, without] =
+            [self.trial, &without].map(|run| self.judge.masks.count_occurrences(&run.state));
+        Ok(self.select(|difference| {
+            let field = &difference.field;
+            difference.change == Change::Value && own.get(field) > without.get(field)
         }))
     }
 
@@ -173,6 +174,12 @@ impl Case<'_> {
         }
         if self.is_applied_twice()? {
             return Ok(Some((APPLIED_TWICE, self.nearest.differences.clone())));
+        }
+        // Without background work, the acknowledged state is final, so any other value is a loss.
+        if self.has_released_code()?
+            && self.compare_with(&[0], &Variation::Unfinished(None))?.is_empty()
+        {
+            return self.apply_released_rules();
         }
         Ok(to_finding(recovery::STILL_FAILS, self.select(|own| own.change == Change::Error)))
     }
