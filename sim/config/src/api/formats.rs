@@ -1,6 +1,6 @@
 //! Recognises the format of an API description, and reads it.
 
-use super::{Description, Endpoint, openapi, protobuf, references};
+use super::{Description, Endpoint, Exchange, har, openapi, protobuf, references};
 use crate::programs::Config;
 use crate::yaml::{parse_as_json, read_text};
 use std::path::{Path, PathBuf};
@@ -53,9 +53,14 @@ fn read_protobuf(file: &str, directory: &Path, _: &[Endpoint]) -> Result<Descrip
 }
 
 /// Finds a file beside the scenario, or else in the working directory, where `--api` expects it.
-pub(super) fn locate(file: &str, directory: &Path) -> Result<PathBuf, String> {
+fn find(file: &str, directory: &Path) -> Result<PathBuf, String> {
     let path = [directory.join(file), file.into()].into_iter().find(|path| path.is_file());
-    let path = path.ok_or_else(|| format!("there is no file {file}; a URL begins with http://"))?;
+    path.ok_or_else(|| format!("there is no file {file}; a URL begins with http://"))
+}
+
+/// Like [`find`], but also applies the size limit of descriptions.
+pub(super) fn locate(file: &str, directory: &Path) -> Result<PathBuf, String> {
+    let path = find(file, directory)?;
     if path.metadata().is_ok_and(|metadata| metadata.len() > SIZE_MAX) {
         return Err(format!("{file} is larger than {} MiB", SIZE_MAX >> 20));
     }
@@ -79,7 +84,8 @@ impl Description {
     }
 }
 
-/// An entry of `config.api`: `FILE`, `SERVICE=FILE`, `SERVICE:PORT=FILE` or a URL.
+/// An entry of `config.api`: `FILE`, `SERVICE=FILE`, `SERVICE:PORT=FILE`, a URL, or the name of a
+/// test.
 #[derive(Clone, Copy, Debug)]
 pub struct Source<'a> {
     pub server: Option<&'a str>,
@@ -98,14 +104,30 @@ impl<'a> Source<'a> {
     pub fn is_url(self) -> bool {
         self.place.contains("://")
     }
+
+    /// Returns true if the entry names a program or a driver with `test`.
+    pub fn is_test(self, config: &Config) -> bool {
+        config.programs.get(self.place).is_some_and(|program| program.test)
+            || config.drivers.iter().any(|driver| driver.test && driver.name == self.place)
+    }
+
+    pub fn is_har(self, directory: &Path) -> bool {
+        find(self.place, directory).is_ok_and(|path| har::is_recording(&path))
+    }
+
+    pub fn read_har(self, directory: &Path) -> Result<Vec<Exchange>, String> {
+        let path = find(self.place, directory)?;
+        har::read(&path).map_err(|problem| format!("{}: {problem}", self.place))
+    }
 }
 
 impl Config {
     /// Returns `protos`, and the files of `api` that describe gRPC. A file of `api` may be missing
     /// once its operations have been derived, and `protos` then lists it if runs need it.
     pub fn proto_entries(&self, directory: &Path) -> Vec<String> {
-        let files = self.api.iter().map(|entry| Source::new(entry).place);
-        let files = files.filter(|file| {
+        let sources = self.api.iter().map(|entry| Source::new(entry));
+        let descriptions = sources.filter(|own| !own.is_test(self) && !own.is_har(directory));
+        let files = descriptions.map(|source| source.place).filter(|file| {
             locate(file, directory).is_ok() && recognise(file, directory).is_protobuf
         });
         self.protos.iter().cloned().chain(files.map(String::from)).collect()

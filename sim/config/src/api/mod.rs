@@ -1,11 +1,14 @@
-//! Reads API descriptions into endpoints, from which `squall-experiments` derives operations.
+//! Reads API descriptions and recordings, from which `squall-experiments` derives operations.
 
 mod bodies;
 mod editions;
+mod exchange;
 mod flat;
 mod formats;
+pub mod har;
 mod messages;
 pub mod openapi;
+mod page;
 mod parameters;
 mod patterns;
 mod protobuf;
@@ -16,11 +19,13 @@ mod schema;
 mod tests;
 mod uploads;
 
+pub use exchange::{Exchange, Headers};
 pub use formats::Source;
 pub use messages::to_mask_path;
+pub use page::{Page, Reference};
 pub use protobuf::Protos;
 pub use scalars::generate_text;
-pub use uploads::DataUrl;
+pub use uploads::{DataUrl, generate_file};
 
 use crate::programs::Argument;
 use serde_json::Value;

@@ -50,6 +50,14 @@ impl<'a> DataUrl<'a> {
     }
 }
 
+/// Returns the argument of a small file with this media type.
+pub fn generate_file(media_type: &str) -> Argument {
+    let Shape::Scalar { generated, .. } = shape_of_file(media_type) else {
+        unreachable!("a file is a scalar")
+    };
+    generated
+}
+
 /// Returns a file for `accepted`, a list of media types or ranges with commas. A type that has no
 /// sample gets a text. If any type is accepted, the file is a text, with an image as alternative.
 pub(super) fn shape_of_file(accepted: &str) -> Shape {

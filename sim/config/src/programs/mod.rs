@@ -14,6 +14,7 @@ mod recorded_host;
 pub mod released;
 mod request;
 pub mod rollout;
+mod selection;
 mod session;
 mod setup_calls;
 mod template;
@@ -38,6 +39,9 @@ pub use program::{Program, Shutdown};
 pub use ready::{HealthSchedule, Ready};
 pub use recorded_host::{ExecRecord, RecordedHost};
 pub use request::{LOCAL_HOSTS, TypedRequest, split_url};
+pub use selection::{
+    UrlValue, find_item, has_key, list_url_values, path_of_url, percent_decode, split_pairs,
+};
 pub use session::{ACCOUNT, Capture, Session};
 pub use setup_calls::SetupRules;
 pub use template::{
@@ -88,8 +92,9 @@ pub struct Config {
     /// Each declaration is a comment of the form `squall:operation NAME = { … }`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operations_from: Option<String>,
-    /// The API descriptions from which `operations` are derived: OpenAPI or `.proto` files,
-    /// descriptor sets, or URLs of OpenAPI on a service. `SERVICE:PORT=FILE` names the server.
+    /// The sources from which `operations` are derived: OpenAPI or `.proto` files, descriptor sets,
+    /// URLs of OpenAPI on a service, HAR recordings, or the names of programs and drivers with
+    /// `test`. `SERVICE:PORT=FILE` names the server.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub api: Vec<String>,
     /// The `.proto` files or descriptor sets for operations with `grpc`.

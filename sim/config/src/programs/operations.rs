@@ -1,5 +1,6 @@
 //! `[config.operations]`: the operations that a scenario declares, and their arguments.
 
+use super::selection::select_in_url;
 use super::{Capture, is_default};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -72,8 +73,9 @@ pub struct Declaration {
     /// Other bodies that experiments also send, such as one for each field of an update.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub bodies: Vec<String>,
-    /// A JSON pointer to the result in the response, in which `*` is every item of a list.
-    /// Default: the whole body.
+    /// A JSON pointer to the result in the response, in which `*` is every item of a list. A last
+    /// key `{NAME}` selects the row of a list or a page that has this argument's value. Default:
+    /// the whole body.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result: Option<String>,
     /// The statuses besides 2xx which mean that the request succeeded, such as 302.
@@ -137,7 +139,8 @@ pub fn select_result(
         LOCATION_POINTER => location.map(Value::from),
         _ => argument(pointer.strip_prefix("/{")?.strip_suffix('}')?),
     };
-    follow_pointer(result, pointer).cloned().or_else(in_call).filter(|value| !value.is_null())
+    let found = follow_pointer(result, pointer).cloned().or_else(in_call);
+    found.or_else(|| select_in_url(result, pointer)).filter(|value| !value.is_null())
 }
 
 /// Removes what `skip` and an empty `read_back` switch off.
@@ -163,6 +166,17 @@ impl Declaration {
     /// Returns true for a `GET`, and for an operation with `writes = false`.
     pub fn reads(&self) -> bool {
         self.is_get() || self.writes == Some(false)
+    }
+
+    /// If `result` selects a row, returns the pointer to its list and the name of the argument.
+    pub fn lookup(&self) -> Option<(&str, &str)> {
+        let (list, key) = self.result.as_ref()?.strip_suffix('}')?.rsplit_once("/{")?;
+        self.args.contains_key(key).then_some((list, key))
+    }
+
+    /// Returns true if `fails` has a status of an error. A form's 200 does not count.
+    pub fn expects_errors(&self) -> bool {
+        self.fails.iter().any(|status| *status >= 300)
     }
 
     /// Returns the kind and the port of a valid `server`.

@@ -25,13 +25,19 @@ pub struct Session {
     /// Whether all clients use one account, and share its login and its results.
     #[serde(skip_serializing_if = "is_default")]
     pub shared: bool,
+    /// The path of the page with the login form. A redirect to it counts as a 401.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub login_page: Option<String>,
+    /// Passwords by name, which any request can have as `{NAME}`. Reports and exports hide them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub secrets: BTreeMap<String, String>,
 }
 
 /// Where a response has a value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Capture {
-    /// A JSON pointer into the body.
+    /// A JSON pointer into the body, or into the fields of a page, such as `/input/csrf/0`.
     Json(String),
     /// The name of a header.
     Header(String),

@@ -76,6 +76,7 @@ impl Declaration {
                 String::new()
             });
         }
+        names.extend(self.lookup().map(|(_, key)| ("result", key.to_string())));
         names
     }
 
