@@ -12,7 +12,7 @@ use crate::rows::RowJudge;
 use crate::trial::ACCEPTED;
 use crate::verdict::{describe, describe_order, list_steps};
 use crate::{Class, Experiment, Failure, Masks, Reason, Reply, Runner, Trial, Verdict};
-use crate::{background, hangs, survey};
+use crate::{background, hangs, pages, survey};
 use squall_config::programs::Config;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Waiver;
@@ -380,6 +380,9 @@ impl Judge<'_> {
         }
         if trial.limited_reads > 0 && trial.state.is_empty() {
             return Ok(Some("the reads were rate-limited"));
+        }
+        if self.experiment.is_revised() && pages::is_masked_whole(&self.masks, &trial.state) {
+            return Ok(Some("every read is masked whole"));
         }
         // A fault may make its request fail, so what counts is the request without the fault.
         let undisturbed = if self.experiment.reconnects {

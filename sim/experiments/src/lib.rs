@@ -23,6 +23,7 @@ mod kinds;
 mod lost_setup;
 mod masks;
 mod operations;
+mod pages;
 mod pairing;
 mod planning;
 mod queue;

@@ -27,6 +27,7 @@ pub(crate) fn is_source(config: &Config, name: &str) -> bool {
 pub(crate) fn list_usable(config: &Config) -> impl Iterator<Item = &String> {
     config.operations.keys().filter(|name| {
         !config.is_session_step(name)
+            && config.operations[*name].lookup().is_none()
             && !config.compare.finally.contains(name)
             && !config.compare.ignore.iter().any(|it| it == *name || it == "*")
     })
@@ -58,7 +59,8 @@ pub(crate) fn is_read_value(pointer: &str) -> bool {
 pub(crate) fn list_targets<'a>(config: &'a Config, name: &str) -> Vec<&'a str> {
     let (operation, mut sources) = (&config.operations[name], Vec::new());
     for (source, pointer) in operation.args.values().filter_map(Argument::source) {
-        let is_value = config.operations[source].reads() && is_read_value(pointer);
+        let is_row = config.operations[source].lookup().is_some();
+        let is_value = config.operations[source].reads() && is_read_value(pointer) && !is_row;
         if !(config.is_session_step(source) || operation.derived && is_value) {
             sources.push(source);
         }

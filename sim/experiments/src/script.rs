@@ -11,7 +11,7 @@ use crate::trial::{ACCEPTED, Key, State, TOO_MANY_REQUESTS};
 use crate::{
     Action, Call, CallRecord, Experiment, Masks, Point, Reply, Step, System, Trial, Watch,
 };
-use crate::{background, hangs, replicas};
+use crate::{background, hangs, pages, replicas};
 use squall_config::programs::Config;
 use squall_engine::ids::Time;
 use squall_engine::units::Span;
@@ -419,12 +419,13 @@ impl Script<'_, '_> {
     }
 
     fn read(&mut self, state: &mut State, is_final: bool) {
+        let mut reader = pages::Reader::default();
         for name in &self.experiment.reads {
             let mut calls = self.caller.list_calls(name);
             // A read can have an effect, so all orders of the requests read in the same order.
             calls.sort_by(|(one, _), (other, _)| one.cmp(other));
             for (key, call) in calls {
-                state.insert(Key { is_final, ..key }, self.caller.send(&call));
+                state.insert(Key { is_final, ..key }, reader.read(self.caller, &call));
             }
         }
     }

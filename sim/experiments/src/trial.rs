@@ -95,6 +95,7 @@ impl Reply {
             (0, Class::Succeeded) => "a result".to_string(),
             (0, Class::Rejected) => "a rejection".to_string(),
             (0, Class::Unknown) => "no result".to_string(),
+            (status @ 200..300, Class::Unknown) => format!("status {status} without a result"),
             (status, _) => format!("status {status}"),
         }
     }

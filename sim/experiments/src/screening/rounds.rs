@@ -290,6 +290,7 @@ impl Rounds<'_, '_, '_> {
         for (read, value) in std::mem::take(&mut self.lists) {
             changes.add(read, &value, -1);
         }
+        let mut reader = crate::pages::Reader::default();
         for read in &self.reads {
             let declaration = &caller.config.operations[*read];
             for (key, call) in caller.list_calls(read) {
@@ -297,7 +298,7 @@ impl Rounds<'_, '_, '_> {
                 if has_key(declaration) && call.key + 1 != caller.keys {
                     continue;
                 }
-                let reply = caller.send(&call);
+                let reply = reader.read(caller, &call);
                 let value =
                     if reply.is_success() { reply.value().clone() } else { reply.status.into() };
                 changes.add(read, &value, 1);

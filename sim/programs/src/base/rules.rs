@@ -35,6 +35,12 @@ impl Rules {
         self.revision >= 1
     }
 
+    /// Returns true if the result of a page is its fields, and that of a redirect its target. The
+    /// `errors` of GraphQL are then no success, and a 2xx in `fails` is a rejection.
+    pub(crate) fn reads_pages(self) -> bool {
+        self.revision >= 3
+    }
+
     /// Returns true if a container starts and ends with its program, which is process 1. Its
     /// standard input and the owners of its directories are then Docker's, and some seeds do not
     /// wait for the readiness of `after_start`.

@@ -51,7 +51,7 @@ impl<'a> Booted<'a> {
             epilogue,
             config,
             codec,
-            session: SessionState::new(1),
+            session: SessionState::new(1, config.session.as_ref()),
             login_steps: VecDeque::new(),
             draws: Cell::new(0),
             latest_reply: Reply::default(),
@@ -114,37 +114,50 @@ impl<'a> Booted<'a> {
         loop {
             let session = has_session.then_some(&self.session);
             let request = self.codec.encode(Invocation { declaration, args, session }, &hop)?;
-            let (response, bytes) = self.exchange(declaration, &request)?;
-            let summary = preview::describe_at_length(&bytes);
+            let (mut response, bytes) = self.exchange(declaration, &request)?;
+            let (mut summary, status) = (preview::describe_at_length(&bytes), response.status);
+            self.codec.apply_login_page(&call.operation, declaration, &mut response);
+            if response.status != status {
+                summary = format!("{status}, a redirect to the login page");
+                return Ok(Reply { summary, ..self.to_reply(call, &response) });
+            }
             if has_session && let Err(problem) = self.session.observe(declaration, &response) {
                 return Err(format!("{problem} in {summary}").into());
             }
             let invocation = Invocation { declaration, args, session: Some(&self.session) };
             match invocation.next_hop(&bytes, &hop, &is_own_server) {
                 Some(next) => hop = next,
-                None => return Ok(Reply { summary, ..to_reply(declaration, &response) }),
+                None => return Ok(Reply { summary, ..self.to_reply(call, &response) }),
             }
         }
     }
-}
 
-fn to_reply(declaration: &Declaration, response: &Response) -> Reply {
-    let text = || String::from_utf8_lossy(&response.body).trim().into();
-    let whole: Value = serde_json::from_slice(&response.body).unwrap_or_else(|_| text());
-    let body = whole.pointer(declaration.result.as_deref().unwrap_or_default());
-    let class = match response.status {
-        status if declaration.accepts(status) => Class::Succeeded,
-        300..500 => Class::Rejected,
-        _ => Class::Unknown,
-    };
-    Reply {
-        class,
-        status: response.status,
-        body: body.cloned().unwrap_or_default(),
-        location: response.location_id(),
-        etag: response.etag(),
-        retry_after: response.retry_after(),
-        ..Reply::default()
+    fn to_reply(&self, call: &Call, response: &Response) -> Reply {
+        let declaration = call.declaration(self.config);
+        let class = match response.status {
+            _ if self.codec.accepts(declaration, response) => Class::Succeeded,
+            status if self.codec.is_rejected_form(declaration, status) => Class::Rejected,
+            300..500 => Class::Rejected,
+            _ => Class::Unknown,
+        };
+        let mut whole = serde_json::from_slice::<Value>(&response.body).ok();
+        if whole.is_none() && declaration.derived && class == Class::Succeeded {
+            whole = response.to_web_result();
+        }
+        let whole = whole.unwrap_or_else(|| String::from_utf8_lossy(&response.body).trim().into());
+        let body = match response.look_up(declaration, &call.args) {
+            Some(row) => Some(row),
+            None => whole.pointer(declaration.result.as_deref().unwrap_or_default()).cloned(),
+        };
+        Reply {
+            class,
+            status: response.status,
+            body: body.unwrap_or_default(),
+            location: response.location_id(),
+            etag: response.etag(),
+            retry_after: response.retry_after(),
+            ..Reply::default()
+        }
     }
 }
 

@@ -45,6 +45,7 @@ impl DeclaredWorkload {
         let class = match (&record.result, record.status) {
             (Some(_), _) => Class::Succeeded,
             (None, 300..500) => Class::Rejected,
+            (None, _) if self.is_rejected_form(record) => Class::Rejected,
             (None, 0) if record.has_failed && record.was_sent => Class::Rejected,
             (None, _) => Class::Unknown,
         };

@@ -290,7 +290,14 @@ impl DeclaredWorkload {
     pub(crate) fn has_server_failure(&self, name: &str) -> bool {
         let journal = self.journal.borrow();
         let mut sent = journal.records.iter().filter(|it| it.call.name == name && it.attempts > 0);
-        sent.any(|it| it.result.is_none() && !(400..500).contains(&it.status))
+        sent.any(|call| {
+            let is_rejected = (400..500).contains(&call.status) || self.is_rejected_form(call);
+            call.result.is_none() && !is_rejected
+        })
+    }
+
+    pub(crate) fn is_rejected_form(&self, record: &Record) -> bool {
+        self.codec.is_rejected_form(&self.declarations[&record.call.name], record.status)
     }
 
     /// Returns the 4xx statuses of a derived operation that may depend on the data, such as that of
@@ -302,6 +309,7 @@ impl DeclaredWorkload {
         let mut statuses = failed.map(|it| match it.status {
             404 if !it.targets.is_empty() => None,
             400 | 402..500 if is_derived => Some(it.status),
+            status if is_derived && self.is_rejected_form(it) => Some(status),
             _ => None,
         });
         (statuses.clone().flatten().collect(), statuses.next_back().flatten())

@@ -6,7 +6,7 @@ use serde_json::Value;
 use squall_config::api::{BINARY, DataUrl};
 
 /// Formats a value as JSON, but omits a string's quotes, which the template supplies.
-fn escape_json(value: &Value) -> String {
+pub(super) fn escape_json(value: &Value) -> String {
     let text = value.to_string();
     if value.is_string() { text[1..text.len() - 1].to_string() } else { text }
 }

@@ -92,6 +92,8 @@ pub(crate) struct Codec {
     pub(crate) protos: Protos,
     /// See [`crate::base::Rules::is_revised`].
     pub(super) is_revised: bool,
+    /// See [`crate::base::Rules::reads_pages`].
+    pub(super) reads_pages: bool,
 }
 
 impl Codec {
@@ -100,6 +102,7 @@ impl Codec {
             session: config.session.clone(),
             protos: Protos::load(&config.proto_entries(directory), directory)?,
             is_revised: true,
+            reads_pages: true,
         })
     }
 

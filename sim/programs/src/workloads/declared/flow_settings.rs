@@ -8,8 +8,11 @@ use squall::engine::scenario::{Roster, Scenario};
 
 /// Returns true if the session has a value for the placeholder `name`.
 pub(super) fn is_session_value(name: &str, config: &Config) -> bool {
-    config.session.is_some()
-        && (name == ACCOUNT || config.operations.values().any(|it| it.capture.contains_key(name)))
+    config.session.as_ref().is_some_and(|session| {
+        name == ACCOUNT
+            || session.secrets.contains_key(name)
+            || config.operations.values().any(|operation| operation.capture.contains_key(name))
+    })
 }
 
 pub(super) fn is_settable_header(name: &str) -> bool {
@@ -102,6 +105,13 @@ fn find_session_problem(
     }
     if let Some(name) = session.headers.keys().find(|name| !is_settable_header(name)) {
         return Some(("headers", format!("cannot set the header `{name}`")));
+    }
+    if let Some(name) = session.secrets.keys().find(|name| !is_name(name) || *name == ACCOUNT) {
+        return Some(("secrets", format!("`{name}` cannot be the name of a placeholder")));
+    }
+    if session.login_page.as_ref().is_some_and(|page| !page.starts_with('/') || page.contains('?'))
+    {
+        return Some(("login_page", "`login_page` must be a path, such as `/login`".to_string()));
     }
     let unknown = session
         .headers

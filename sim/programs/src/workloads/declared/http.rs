@@ -57,6 +57,16 @@ impl DeclaredWorkload {
             .any(|(of, pointer)| of == name && !pointer.is_empty() && !pointer.starts_with("/{"))
     }
 
+    /// Returns true if a page becomes its fields, and a redirect its target. Otherwise the result
+    /// is the text of the response, which a model or a final check may expect.
+    fn needs_web_result(&self, call: &Call) -> bool {
+        let declaration = &self.declarations[&call.name];
+        let is_selected = || declaration.result.is_some() || self.needs_field_of(&call.name);
+        self.rules.reads_pages()
+            && call.model.is_none()
+            && (declaration.derived || self.is_scripted.get() || is_selected())
+    }
+
     pub(super) fn decode_http(
         &self,
         request: &Request<WorkloadModel>,
@@ -70,7 +80,7 @@ impl DeclaredWorkload {
             return decode_value(call, "rate-limited; read again later".into(), false);
         }
         let is_absent = declaration.absent.contains(&status);
-        if !(is_absent || declaration.accepts(status) && has_captures) {
+        if !(is_absent || self.codec.accepts(declaration, response) && has_captures) {
             let is_rejected =
                 declaration.derived && call.model.is_none() && (400..500).contains(&status);
             return if is_rejected || declaration.fails.contains(&status) {
@@ -79,9 +89,17 @@ impl DeclaredWorkload {
                 Outcome::Unknown
             };
         }
+        if declaration.lookup().is_some() {
+            let args = self.journal.borrow_mut().record_of(request).args();
+            let row = response.look_up(declaration, &args).filter(|_| !is_absent);
+            return decode_value(call, row.unwrap_or_default(), true);
+        }
         let needs_data =
             declaration.result.is_some() || call.model.as_ref().is_some_and(returns_data);
-        let body = serde_json::from_slice::<Value>(&response.body);
+        let mut body = serde_json::from_slice::<Value>(&response.body);
+        if body.is_err() && self.needs_web_result(call) {
+            body = response.to_web_result().map_or(body, Ok);
+        }
         let text = || Value::from(String::from_utf8_lossy(&response.body).trim());
         let value = match &body {
             _ if is_absent => Some(Value::Null),

@@ -19,6 +19,7 @@ mod rate_limit;
 mod read_backs;
 mod recovery;
 mod resources;
+mod responses;
 mod results;
 mod routes;
 mod sessions;
@@ -74,7 +75,8 @@ pub(crate) struct DeclaredWorkload {
     /// Whether the checks allow the tries of recovery, before which writes are awaited.
     has_tries: bool,
     sessions: RefCell<VecMap<u32, SessionState>>,
-    /// Every value that a login has captured, and every cookie that it has set.
+    /// The session's secrets, every value that a login has captured, and every cookie that it has
+    /// set.
     login_values: RefCell<VecSet<String>>,
     pub(crate) read_backs: RefCell<read_backs::ReadBacks>,
     pub(crate) journal: RefCell<Journal>,
@@ -97,13 +99,17 @@ impl DeclaredWorkload {
         let enabled = enabled.filter(|(_, name)| !config.is_session_step(name));
         let codec = Codec::new(&config, "".as_ref()).expect("`protos` has been validated");
         Some(DeclaredWorkload {
-            codec: Codec { is_revised: rules.is_revised(), ..codec },
+            login_values: RefCell::new(sessions::list_secrets(codec.session.as_ref())),
+            codec: Codec {
+                is_revised: rules.is_revised(),
+                reads_pages: rules.reads_pages(),
+                ..codec
+            },
             captured: config.captured_names(),
             readers: config.operations.values().filter_map(|it| it.read_back.clone()).collect(),
             recovery_limit: crate::base::recovery_limit(plan).unwrap_or_default(),
             has_tries: flow_settings::allows_tries(&plan.checks),
             sessions: RefCell::default(),
-            login_values: RefCell::default(),
             read_backs: RefCell::default(),
             enabled: enabled.map(|(index, _)| index).collect(),
             declarations: config.operations,

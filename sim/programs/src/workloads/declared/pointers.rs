@@ -1,7 +1,7 @@
 //! Notices JSON pointers that match no successful response, which are mistakes in the scenario.
 
 use super::DeclaredWorkload;
-use crate::config::follow_pointer;
+use crate::config::{follow_pointer, select_result};
 use crate::preview;
 use serde_json::Value;
 use squall::sorted::VecMap;
@@ -38,7 +38,9 @@ impl DeclaredWorkload {
                     source.source().filter(|it| it.0 == name && !it.1.starts_with("/{"))
                 {
                     let key = format!("config.operations.{user}.args.{argument}");
-                    record(key, pointer, result, follow_pointer(result, pointer).is_some());
+                    let is_match = follow_pointer(result, pointer).is_some()
+                        || select_result(pointer, result, None, &|_| None).is_some();
+                    record(key, pointer, result, is_match);
                 }
             }
         }

@@ -167,6 +167,12 @@ impl DeclaredWorkload {
         for (write, values) in &writes {
             changed.extend(write.ancestors.iter().copied());
             if self.may_delete(&write.call.name) {
+                for target in write.targets.iter().map(|index| &journal.records[*index]) {
+                    // The row that a lookup has found is the resource of another call.
+                    if self.declarations[&target.call.name].lookup().is_some() {
+                        deleted.extend(target.targets.iter().copied());
+                    }
+                }
                 deleted.extend(write.targets.iter().copied());
                 // An id from a list or from the scenario can be that of any resource.
                 if write.targets.iter().all(|it| self.is_read(&journal.records[*it].call.name)) {

@@ -36,13 +36,18 @@ impl DeclaredWorkload {
         session: u32,
     ) -> impl Iterator<Item = usize> + Clone + use<'j> {
         let is_derived = self.declarations[user].derived;
+        let is_lookup = self.declarations[source].lookup().is_some();
         let avoids_reserved = is_derived && self.may_delete(user);
         journal.successes(source).iter().rev().copied().filter(move |index| {
             let record = &journal.records[*index];
             let is_gone =
                 || record.is_gone || record.ancestors.iter().any(|it| journal.records[*it].is_gone);
+            // A lookup of a row stands for the call that has created the row.
+            let is_reserved = record.is_reserved
+                || is_lookup
+                    && record.targets.iter().any(|target| journal.records[*target].is_reserved);
             record.session == session
-                && !(avoids_reserved && record.is_reserved || is_derived && is_gone())
+                && !(avoids_reserved && is_reserved || is_derived && is_gone())
         })
     }
 

@@ -1,7 +1,7 @@
 //! Reduces a large result to the parts that checks and later calls need.
 
 use super::DeclaredWorkload;
-use crate::config::{Argument, follow_pointer};
+use crate::config::{Argument, follow_pointer, select_result};
 use crate::preview;
 use serde_json::{Value, json};
 use squall::engine::digest::FixedHasher;
@@ -37,6 +37,7 @@ impl DeclaredWorkload {
             _ => pointer,
         });
         for pointer in used.chain(expected) {
+            let pointer = find_url(value, pointer).unwrap_or(pointer);
             let Some(part) = follow_pointer(value, pointer) else { continue };
             if let Some(slot) = reduced.pointer_mut(pointer) {
                 slot.clone_from(part);
@@ -50,6 +51,13 @@ impl DeclaredWorkload {
         *value = reduced;
         self.keeps_history.then_some(text)
     }
+}
+
+/// Returns the start of `pointer` that leads to a URL, if its last key selects a part of that.
+fn find_url<'p>(value: &Value, pointer: &'p str) -> Option<&'p str> {
+    let (parent, _) = pointer.rsplit_once('/')?;
+    let is_text = follow_pointer(value, parent)?.is_string();
+    (is_text && select_result(pointer, value, None, &|_| None).is_some()).then_some(parent)
 }
 
 /// Returns the start of `pointer` that leads to a list, if it passes through one.

@@ -5,6 +5,7 @@
 //! needs.
 
 use super::DeclaredWorkload;
+use super::body::escape_json;
 use super::call::Args;
 use super::cookies::CookieJar;
 use crate::client::http::Response;
@@ -19,8 +20,9 @@ const ACCOUNT_STEP: u64 = 1_000;
 
 #[derive(Default)]
 pub(crate) struct SessionState {
-    /// `account`, and the captured values.
+    /// `account`, the secrets, and the captured values.
     pub(super) values: Args,
+    secrets: Args,
     pub(super) cookies: CookieJar,
     /// The index of the next step. It equals their number while the client is logged in.
     next: usize,
@@ -30,19 +32,34 @@ pub(crate) struct SessionState {
     pub(super) error: Option<String>,
 }
 
+/// Returns the texts in which a session's secrets can occur in a request.
+pub(super) fn list_secrets(session: Option<&Session>) -> VecSet<String> {
+    let secrets = session.into_iter().flat_map(|session| session.secrets.values());
+    let encode = |secret: &String| {
+        [secret.clone(), percent_encode(secret), escape_json(&secret.as_str().into())]
+    };
+    secrets.flat_map(encode).collect()
+}
+
 impl SessionState {
-    pub(crate) fn new(account: u64) -> SessionState {
-        SessionState {
-            values: Args::from_iter([(ACCOUNT.to_string(), account.into())]),
-            ..SessionState::default()
-        }
+    pub(crate) fn new(account: u64, session: Option<&Session>) -> SessionState {
+        let secrets = session.into_iter().flat_map(|session| &session.secrets);
+        let secrets = secrets.map(|(name, secret)| (name.clone(), secret.as_str().into()));
+        SessionState::with_secrets(account, secrets.collect())
+    }
+
+    fn with_secrets(account: u64, secrets: Args) -> SessionState {
+        let mut values = secrets.clone();
+        values.insert(ACCOUNT.to_string(), account.into());
+        SessionState { values, secrets, ..SessionState::default() }
     }
 
     pub(crate) fn begin_account(&mut self) {
         let account = self.values[ACCOUNT].as_u64().unwrap_or_default() + ACCOUNT_STEP;
         self.cookies.clear();
         let cookies = std::mem::take(&mut self.cookies);
-        *self = SessionState { cookies, ..SessionState::new(account) };
+        let secrets = std::mem::take(&mut self.secrets);
+        *self = SessionState { cookies, ..SessionState::with_secrets(account, secrets) };
     }
 
     /// Forgets what the login has given, so that the client repeats it.
@@ -95,7 +112,10 @@ impl SessionState {
     fn find(&self, capture: &Capture, response: &Response) -> Option<Value> {
         let body = String::from_utf8_lossy(&response.body);
         Some(match capture {
-            Capture::Json(pointer) => body.parse::<Value>().ok()?.pointer(pointer)?.clone(),
+            Capture::Json(pointer) => {
+                let fields = || Some(response.to_page()?.to_fields());
+                body.parse::<Value>().ok().or_else(fields)?.pointer(pointer)?.clone()
+            }
             Capture::Header(name) => response.headers(name).next()?.into(),
             Capture::Cookie(name) => self.cookies.get(name)?.into(),
             Capture::Regex(pattern) => {
@@ -115,7 +135,7 @@ impl DeclaredWorkload {
         RefMut::map(self.sessions.borrow_mut(), |all| {
             all.entry(number).or_insert_with(|| SessionState {
                 cookies: CookieJar::new(!self.rules.is_revised()),
-                ..SessionState::new(number.into())
+                ..SessionState::new(number.into(), self.codec.session.as_ref())
             })
         })
     }

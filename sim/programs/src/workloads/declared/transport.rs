@@ -94,7 +94,9 @@ impl DeclaredWorkload {
         hop: &Hop,
         is_own_server: &dyn Fn(&str, u16) -> bool,
     ) -> Option<(Hop, Vec<u8>)> {
-        if !self.rules.compares_recovery {
+        // The status differs from that in `received` after a redirect to the login page.
+        let is_unauthorized = self.journal.borrow_mut().record_of(request).status == 401;
+        if !self.rules.compares_recovery || is_unauthorized {
             return None;
         }
         let args = self.journal.borrow_mut().record_of(request).args();
@@ -131,7 +133,8 @@ impl DeclaredWorkload {
             }
             (reply.unwrap_or_default(), rest.is_empty())
         } else {
-            let response = http::parse(received, is_closed)?.decompress()?;
+            let mut response = http::parse(received, is_closed)?.decompress()?;
+            self.codec.apply_login_page(&call.name, self.declaration(request), &mut response);
             let is_reusable = response.is_persistent && response.length >= received.len();
             if built_in.is_none() {
                 return Ok((self.decode_http(request, &response), is_reusable));
