@@ -20,8 +20,8 @@ mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
 use operations::{
-    api, background, comparisons, descriptions, learned, observations, released, test_command,
-    verdicts,
+    api, background, comparisons, descriptions, learned, observations, recordings, released,
+    test_command, verdicts,
 };
 use std::process::{Command, ExitCode};
 
@@ -110,6 +110,10 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         learned::experiments_send_single_fields_etags_and_swapped_ids,
         learned::test_is_vacuous_if_only_a_request_without_arguments_works,
         learned::seeds_send_the_setup_of_an_operation,
+        recordings::recording_of_pages_finds_a_duplicate_and_the_fix_passes,
+        recordings::recorded_session_survives_a_crash_and_hides_its_password,
+        recordings::missing_account_and_bad_recordings_are_explained,
+        recordings::requests_of_a_test_become_operations,
         learned::trial_continues_in_the_next_test_until_the_programs_change,
         api::derived_operations_find_lost_writes_that_the_control_keeps,
         api::trial_takes_overrides_and_survives_an_operation_that_ends_the_server,

@@ -6,6 +6,7 @@ pub(crate) mod comparisons;
 pub(crate) mod descriptions;
 pub(crate) mod learned;
 pub(crate) mod observations;
+pub(crate) mod recordings;
 pub(crate) mod released;
 pub(crate) mod test_command;
 pub(crate) mod verdicts;

@@ -163,7 +163,7 @@ fn is_description(path: &Path) -> bool {
             &["\"openapi\":\"3", "\"openapi\": \"3", "\"swagger\":\"2", "\"swagger\": \"2"]
         }
         Some("proto") => &["\nservice "],
-        _ => return false,
+        extension => return extension == Some("har") && path.is_file(),
     };
     path.metadata().is_ok_and(|it| it.is_file() && it.len() <= SEARCH_MAX.1)
         && fs::read_to_string(path).is_ok_and(|text| {

@@ -92,6 +92,22 @@ pub(super) fn to_omission(declaration: Declaration, reply: &Reply) -> Omission {
     }
 }
 
+/// Returns a declaration with the keys that the user has set, and only the arguments that it uses.
+pub(super) fn apply_overrides(declaration: Declaration, overrides: &Value) -> Declaration {
+    let Some(keys) = overrides.as_object() else { return declaration };
+    let mut table = json!(declaration);
+    for (key, value) in keys {
+        match (&mut table[key], value) {
+            (Value::Object(old), Value::Object(new)) => old.extend(new.clone()),
+            (old, new) => old.clone_from(new),
+        }
+    }
+    let mut declaration = Declaration::deserialize(table).unwrap_or(declaration);
+    let used = declaration.placeholders();
+    declaration.args.retain(|name, _| used.iter().any(|(_, placeholder)| placeholder == name));
+    declaration
+}
+
 impl ApiTrial<'_> {
     /// Returns what an endpoint may be linked to. After it has done harm, that is only new data.
     fn sources_for(&self, endpoint: &Endpoint) -> Sources<'_> {
@@ -134,6 +150,9 @@ impl ApiTrial<'_> {
     }
 
     pub(super) fn first_request(&self, endpoint: &Endpoint) -> Declaration {
+        if let Some(recorded) = self.first_recorded_request(endpoint) {
+            return recorded;
+        }
         let sources = &self.sources_for(endpoint);
         self.write(&Drafting { endpoint, config: self.config, sources, path_links: &[] }.first())
     }
@@ -147,24 +166,16 @@ impl ApiTrial<'_> {
             declaration.headers.retain(|own, _| !own.eq_ignore_ascii_case(header));
         }
         draft.add_credential(&mut declaration);
-        let Some(keys) = self.overrides[name].as_object() else { return declaration };
+        if self.overrides[name].is_null() {
+            return declaration;
+        }
         // An overridden body can use any field of the description.
         let all_fields = STYLES[STYLES.len() - 1];
         let described = Writer::new(all_fields, Texts::Distinct, &Links::new(), &captured)
             .write(&draft.endpoint)
             .args;
         declaration.args = described.into_iter().chain(declaration.args).collect();
-        let mut table = json!(declaration);
-        for (key, value) in keys {
-            match (&mut table[key], value) {
-                (Value::Object(old), Value::Object(new)) => old.extend(new.clone()),
-                (old, new) => old.clone_from(new),
-            }
-        }
-        let mut declaration = Declaration::deserialize(table).unwrap_or(declaration);
-        let used = declaration.placeholders();
-        declaration.args.retain(|name, _| used.iter().any(|(_, placeholder)| placeholder == name));
-        declaration
+        apply_overrides(declaration, &self.overrides[name])
     }
 
     /// Tries an endpoint, unless it has been tried with the links that it can have now.
@@ -177,6 +188,8 @@ impl ApiTrial<'_> {
         if let Some(reason) = endpoint.problem.clone() {
             self.progress.omitted.insert(name.clone(), Omission { reason, ..Omission::default() });
             return Ok(());
+        } else if self.is_recorded(name) {
+            return self.try_recorded(caller, endpoint);
         }
         let links = self.identify_links(endpoint);
         if self.progress.tried_links.insert(name.clone(), links) == Some(links)

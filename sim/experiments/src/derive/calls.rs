@@ -44,7 +44,7 @@ impl TrialCaller<'_> {
     pub(super) fn has_failed_creation(&self, DataSet(key): DataSet) -> bool {
         self.records.iter().any(|CallRecord { call, reply, .. }| {
             let declaration = call.declaration(self.config);
-            let is_reliable = declaration.derived && declaration.fails.is_empty();
+            let is_reliable = declaration.derived && !declaration.expects_errors();
             call.key == key && is_reliable && reply.status > 0 && !reply.is_success()
         })
     }

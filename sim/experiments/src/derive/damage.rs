@@ -56,7 +56,7 @@ impl ApiTrial<'_> {
             producer.is_creation && producer.has_ids() && producer.name != culprit
         });
         let requests = creations.filter_map(|producer| self.progress.working.get(&producer.name));
-        let simple = requests.filter(|own| own.fails.is_empty() && own.sources().next().is_none());
+        let simple = requests.filter(|own| !own.expects_errors() && own.sources().next().is_none());
         let probes = Vec::from_iter(simple.take(PROBES));
         !probes.is_empty() && probes.iter().all(|probe| !self.call(caller, probe).is_success())
     }
@@ -123,7 +123,7 @@ impl ApiTrial<'_> {
         let mut request = self.progress.working[step].clone();
         if request.is_get()
             || self.overrides[&name]["skip"] == true
-            || !self.progress.repeated_steps.insert(name.clone())
+            || !self.progress.auxiliary.insert(name.clone())
         {
             return Ok(());
         }

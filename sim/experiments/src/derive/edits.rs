@@ -177,17 +177,40 @@ impl ApiTrial<'_> {
         caller: &mut TrialCaller<'_>,
         endpoint: &Endpoint,
     ) -> Result<(), Stop> {
-        let (name, working) = (&endpoint.name, &self.progress.working);
+        let name = &endpoint.name;
+        let request = self.progress.working.get(name);
+        if request.is_none_or(|own| own.read_back.is_some() || own.writes == Some(false))
+            || !self.overrides[name]["bodies"].is_null()
+        {
+            return Ok(());
+        }
+        let bodies = if self.is_recorded(name) {
+            Some(self.try_recorded_fields(caller, endpoint))
+        } else {
+            self.try_described_fields(caller, endpoint)
+        };
+        let Some(bodies) = bodies else { return Ok(()) };
+        let has_bodies = !bodies.is_empty();
+        if has_bodies && (caller.system.failure().is_some() || self.log_in(caller, false).is_err())
+        {
+            // One of the bodies has done harm, so the update keeps only its own.
+            return Err(Stop::Reboot);
+        }
+        self.progress.working.entry(name.clone()).and_modify(|own| own.bodies = bodies);
+        self.restore(caller)
+    }
+
+    /// Returns `None` unless the endpoint is an update.
+    fn try_described_fields(
+        &self,
+        caller: &mut TrialCaller<'_>,
+        endpoint: &Endpoint,
+    ) -> Option<Vec<String>> {
         let is_text = endpoint.body.as_ref().is_some_and(|(kind, _)| {
             kind.is_empty() || kind.contains("json") || kind.starts_with(FORM)
         });
-        let Some(request) = working.get(name).filter(|_| is_text && suggests_update(endpoint))
-        else {
-            return Ok(());
-        };
-        if request.read_back.is_some() || !self.overrides[name]["bodies"].is_null() {
-            return Ok(());
-        }
+        let request = self.progress.working.get(&endpoint.name);
+        let request = request.filter(|_| is_text && suggests_update(endpoint))?;
         let is_address = |name: &&String| {
             request.args[*name].source().is_some_and(|(source, pointer)| {
                 let producer = self.progress.producer(source);
@@ -198,15 +221,7 @@ impl ApiTrial<'_> {
         let addresses = request.args.keys().filter(is_address).collect();
         let update =
             Update { endpoint, request, captured: self.list_captured(endpoint), addresses };
-        let bodies = self.try_fields(caller, &update);
-        let has_bodies = !bodies.is_empty();
-        if has_bodies && (caller.system.failure().is_some() || self.log_in(caller, false).is_err())
-        {
-            // One of the bodies has done harm, so the update keeps only its own.
-            return Err(Stop::Reboot);
-        }
-        self.progress.working.entry(name.clone()).and_modify(|own| own.bodies = bodies);
-        self.restore(caller)
+        Some(self.try_fields(caller, &update))
     }
 
     fn try_fields(&self, caller: &mut TrialCaller<'_>, update: &Update<'_>) -> Vec<String> {

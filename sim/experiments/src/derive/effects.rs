@@ -172,7 +172,11 @@ impl ApiTrial<'_> {
 
     /// Marks each `GET` that changes the response to another one.
     pub(super) fn find_writing_reads(&mut self, caller: &mut TrialCaller<'_>) {
-        let gets = self.progress.working.iter().filter(|(_, own)| own.derived && own.is_get());
+        let gets = self.progress.working.iter().filter(|(name, own)| {
+            // A page that takes a one-time message changes other pages, but no data.
+            let is_page = self.replayed.as_ref().is_some_and(|replayed| replayed.is_page(name));
+            own.derived && own.is_get() && !is_page && own.lookup().is_none()
+        });
         let (names, reads): (Vec<&String>, Vec<&Declaration>) = gets.unzip();
         let mut writing = Vec::new();
         for changed in self.list_changed_reads(caller, &reads) {

@@ -43,7 +43,8 @@ impl Failure<'_> {
     /// Returns the pattern of the path up to the first id that no operation has given.
     fn find_missing_id(&self) -> Option<String> {
         let Omission { declaration, status, .. } = self.omission;
-        if self.endpoint.problem.is_some() || matches!(status, 401 | 403) {
+        let is_blocked = self.omission.blocked_by.is_some();
+        if self.endpoint.problem.is_some() || matches!(status, 401 | 403) || is_blocked {
             return None;
         }
         let is_missing = |name: &String| match declaration.args.get(name) {
@@ -59,7 +60,9 @@ impl Failure<'_> {
 
     /// Returns true if this operation needs the resources that `creation` would create.
     fn needs(&self, creation: &Endpoint) -> bool {
-        if is_procedure(creation) {
+        if let Some(source) = &self.omission.blocked_by {
+            return *source == creation.name;
+        } else if is_procedure(creation) {
             return is_procedure(self.endpoint)
                 && noun_of(self.endpoint).starts_with(&noun_of(creation));
         }

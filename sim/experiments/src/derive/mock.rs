@@ -1,10 +1,11 @@
 //! [`Services`] in memory, for tests of the trial.
 
-use super::{ApiTrial, Services, Stop};
+use super::{Account, ApiTrial, Recording, Services, Stop};
 use crate::{Call, Class, Client, NO_SESSION, Reply};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use squall_config::programs::{Argument, Config, Declarations, expand, plain_text};
+use squall_config::api::Exchange;
+use squall_config::programs::{Argument, Config, Declarations, expand, find_item, plain_text};
 use squall_engine::ids::Time;
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -76,6 +77,10 @@ impl Client for Mock<'_> {
             _ => (self.handler)(&mut self.state, &request),
         };
         let etag = body.as_object_mut().and_then(|members| members.remove("ETag"));
+        if let Some((list, key)) = declaration.lookup() {
+            let row = body.pointer(list).and_then(|list| find_item(list, &value_of(key)));
+            body = row.cloned().unwrap_or_default();
+        }
         let class = match status {
             200..300 => Class::Succeeded,
             300..500 => Class::Rejected,
@@ -129,6 +134,7 @@ impl Services for Mock<'_> {
 pub(super) struct Tried {
     /// The operations that are not skipped.
     pub(super) operations: Declarations,
+    pub(super) session: Value,
     pub(super) report: String,
     pub(super) requests: usize,
 }
@@ -137,6 +143,7 @@ pub(super) struct Tried {
 pub(super) struct Setting<'a> {
     /// The `paths` of its description, as YAML.
     pub(super) paths: &'a str,
+    pub(super) recording: Vec<Exchange>,
     pub(super) handler: Handler,
     /// Further keys of `config`.
     pub(super) config: Value,
@@ -146,7 +153,7 @@ pub(super) struct Setting<'a> {
 
 impl<'a> Setting<'a> {
     pub(super) fn new(paths: &'a str, handler: Handler) -> Setting<'a> {
-        Setting { paths, handler, config: json!({}), is_interrupted: false }
+        Setting { paths, recording: Vec::new(), handler, config: json!({}), is_interrupted: false }
     }
 
     pub(super) fn run(mut self) -> Tried {
@@ -155,12 +162,18 @@ impl<'a> Setting<'a> {
         }
         let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/src/derive").as_ref();
         self.config["programs"] = json!({ "web": { "command": ["web"] } });
-        let config = Config::deserialize(&self.config).unwrap();
+        let (mut config, overrides) =
+            (Config::deserialize(&self.config).unwrap(), &self.config["operations"]);
+        let recording = (!self.recording.is_empty())
+            .then(|| Recording::new(vec![self.recording], &config).unwrap());
+        if let Some(recording) = &recording {
+            config = recording.configure(&config, overrides, Account::Recorded);
+        }
         let description = format!("openapi: 3.0.0\npaths:\n{}", self.paths);
         let (mut progress, mut requests) = (json!(super::Progress::default()), 0);
         loop {
-            let (mut trial, _) =
-                ApiTrial::new(&config, &self.config["operations"], directory).unwrap();
+            let mut trial = ApiTrial::new(&config, overrides, directory);
+            recording.iter().for_each(|recording| trial.replay(recording, Account::Recorded));
             trial.resume(Deserialize::deserialize(&progress).unwrap());
             let mut mock = Mock {
                 config: &config,
@@ -181,14 +194,20 @@ impl<'a> Setting<'a> {
             let result = trial.run(&mut mock, &mut |_, _| flow);
             requests += mock.requests;
             match result {
-                Err(Stop::Error(problem)) => panic!("{problem}"),
+                Err(Stop::Error(problem) | Stop::Login(problem)) => panic!("{problem}"),
                 Err(Stop::Reboot | Stop::Cancelled) => progress = json!(trial.progress()),
                 Ok(()) => {
                     let derivation = trial.to_derivation();
                     let mut operations =
                         Declarations::deserialize(&derivation.config["operations"]).unwrap();
                     operations.retain(|_, operation| !operation.skip);
-                    return Tried { operations, report: derivation.report.join("\n"), requests };
+                    let session = derivation.config["session"].clone();
+                    return Tried {
+                        operations,
+                        session,
+                        report: derivation.report.join("\n"),
+                        requests,
+                    };
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! Derives operations from API descriptions.
+//! Derives operations from API descriptions and from recordings.
 //!
 //! `servers` finds the service behind each endpoint, and `trial` runs these tasks in [`Services`]:
 //!
@@ -10,6 +10,7 @@
 //! | find the writes that must precede it | `states` |
 //! | leave out what disturbs the others | `damage`, `read_backs` |
 //! | find an update's single fields, and tell reads from writes | `edits`, `effects` |
+//! | send the requests of a recording, in place of the first four | `recorded` |
 //!
 //! The conventions in `names` only suggest guesses: the responses decide.
 
@@ -34,6 +35,7 @@ mod outcomes;
 mod producers;
 mod progress;
 mod read_backs;
+mod recorded;
 mod rejection;
 mod report;
 mod requests;
@@ -50,6 +52,8 @@ mod validity_tests;
 mod values;
 
 pub use progress::Progress;
+pub use recorded::{Account, Recording};
+pub use servers::check_sources;
 pub use trial::{ApiTrial, OnProgress, Stop};
 
 use crate::{Call, Client};

@@ -72,8 +72,12 @@ impl ApiTrial<'_> {
         Success { mut declaration, replies }: Success,
     ) -> Result<(), Stop> {
         self.establish(caller, endpoint, &declaration, &replies[1]);
-        self.progress.add_producer(if suggests_read(endpoint) {
-            Producer::of_read(endpoint, &replies[0])
+        self.progress.add_producer(if suggests_read(endpoint) || declaration.reads() {
+            Producer {
+                is_read: true,
+                has_own_ids: false,
+                ..Producer::of_read(endpoint, &replies[0])
+            }
         } else {
             Producer::of_write(endpoint, &declaration.args, &replies)
         });
@@ -83,7 +87,9 @@ impl ApiTrial<'_> {
             declaration.fails.push(404);
         }
         self.keep(caller, &endpoint.name, declaration)?;
-        self.fill_lists(caller, &endpoint.name);
+        if !self.endpoints.iter().all(|own| self.is_recorded(&own.name)) {
+            self.fill_lists(caller, &endpoint.name);
+        }
         Ok(())
     }
 

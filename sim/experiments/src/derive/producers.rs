@@ -29,7 +29,7 @@ pub(super) type Links = BTreeMap<String, Argument>;
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Producer {
     pub(super) name: String,
-    method: String,
+    pub(super) method: String,
     /// The path without the names of its parameters.
     pub(super) pattern: String,
     pub(super) noun: String,

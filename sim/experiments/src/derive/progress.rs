@@ -2,6 +2,7 @@
 
 use super::links::Established;
 use super::producers::Producer;
+use super::recorded::Attempt;
 use serde::{Deserialize, Serialize};
 use squall_config::programs::{Declaration, Declarations};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -15,7 +16,13 @@ pub(super) enum Task {
     TryAfterOthers(String),
     /// Creates a second account or resource, as this step of the session's setup does.
     RepeatStep(String),
-    /// Plans another pass over the failing operations, or else the checks of the working ones.
+    /// Begins a new boot, without the data that the trial has left.
+    Reboot,
+    /// Checks that a recorded write succeeds after only its setup.
+    TryAlone(String),
+    /// Plans the checks of the working operations.
+    BeginChecks,
+    /// Plans another pass over the failing operations, or else ends the passes.
     EndPass,
     CheckDamage(String),
     /// Plans the remaining tasks, for the operations that do no damage.
@@ -39,6 +46,9 @@ pub(super) struct Omission {
     pub(super) signature: String,
     /// The argument that the response is about.
     pub(super) field: Option<String>,
+    /// The failing operation that has given an id in the recording.
+    #[serde(default)]
+    pub(super) blocked_by: Option<String>,
     /// The writes after which the operation has been tried.
     pub(super) tried_steps: BTreeSet<String>,
 }
@@ -59,8 +69,9 @@ pub struct Progress {
     pub(super) omitted: BTreeMap<String, Omission>,
     /// The operations that have broken the system or the session.
     pub(super) harmful: BTreeMap<String, Omission>,
-    /// The operations that repeat a step of the session's setup.
-    pub(super) repeated_steps: BTreeSet<String>,
+    /// The operations that are kept only if another one needs them: those that repeat a step of
+    /// the session's setup, and the lookups of rows.
+    pub(super) auxiliary: BTreeSet<String>,
     pub(super) producers: Vec<Producer>,
     pub(super) established: Established,
     /// For each operation, a hash of the links that its latest try could use.
@@ -69,6 +80,9 @@ pub struct Progress {
     pub(super) private: Option<Declaration>,
     /// The operations for which the system was booted again, because their setup had failed.
     pub(super) rebooted_for: BTreeSet<String>,
+    /// How each recorded operation is sent.
+    #[serde(default)]
+    pub(super) attempts: BTreeMap<String, Attempt>,
 }
 
 impl Progress {

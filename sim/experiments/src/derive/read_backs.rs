@@ -44,15 +44,15 @@ pub(super) fn unknown_id(id: &Value) -> Value {
 }
 
 /// A scalar of a response.
-struct Leaf<'a> {
-    pointer: String,
+pub(super) struct Leaf<'a> {
+    pub(super) pointer: String,
     /// The last key of `pointer` that is not the index of a list.
-    key: &'a str,
-    value: &'a Value,
+    pub(super) key: &'a str,
+    pub(super) value: &'a Value,
 }
 
 /// Returns all scalars of a body, shallow ones first.
-fn list_leaves(body: &Value) -> Vec<Leaf<'_>> {
+pub(super) fn list_leaves(body: &Value) -> Vec<Leaf<'_>> {
     let mut leaves = Vec::new();
     let mut pending = VecDeque::from([Leaf { pointer: String::new(), key: "", value: body }]);
     while let Some(Leaf { pointer, key, value }) = pending.pop_front() {
@@ -125,11 +125,12 @@ impl ApiTrial<'_> {
         };
         let (name, _) = reader.args.get(&id)?.source()?;
         let writer = self.progress.working.get(name).filter(|_| reader.setup.is_empty())?;
-        let is_read = reader.is_get()
+        let is_read = reader.reads()
             || endpoint.is_grpc() && may_be_read(endpoint, reader) && reader.read_back.is_none();
         let is_reader =
             self.progress.working.values().any(|own| own.read_back.as_deref() == Some(name));
-        let is_listed = self.progress.producer(name).is_some_and(|source| source.is_read);
+        let is_listed =
+            writer.reads() || self.progress.producer(name).is_some_and(|source| source.is_read);
         if !is_read || !writer.derived || is_listed || is_reader || writer.read_back.is_some() {
             return None;
         }

@@ -24,6 +24,7 @@ impl ApiTrial<'_> {
         for (name, table) in self.overrides.as_object().into_iter().flatten() {
             if ["http", "grpc", "model"].iter().all(|key| table[key].is_null())
                 && !names.clone().any(|other| other == name)
+                && !self.replayed.as_ref().is_some_and(|replayed| replayed.has_step(name))
                 && !name
                     .strip_suffix("-other")
                     .is_some_and(|step| self.config.is_session_step(step))
@@ -80,7 +81,9 @@ impl ApiTrial<'_> {
             let mut table = json!(declaration);
             if let Value::Object(table) = &mut table {
                 table.retain(|key, _| {
-                    own[key].is_null() || declaration.derived && own[key].is_object()
+                    let is_complete = own["http"].is_string() || own["grpc"].is_string();
+                    own[key].is_null()
+                        || (declaration.derived || !is_complete) && own[key].is_object()
                 });
             }
             operations.insert(name, table);
@@ -90,6 +93,9 @@ impl ApiTrial<'_> {
         let protos = self.config.proto_entries(self.directory);
         if !protos.is_empty() {
             config["protos"] = protos.into();
+        }
+        if self.replayed.is_some() {
+            config["session"] = json!(self.config.session);
         }
         config
     }
@@ -144,12 +150,14 @@ impl ApiTrial<'_> {
         if !edits.is_empty() {
             lines.push(format!("  edits are not read back: {edits}; only experiments check them"));
         }
-        let reads = self.join_working(|own| own.derived && own.writes == Some(false));
+        let reads = self
+            .join_working(|own| own.derived && own.writes == Some(false) && own.lookup().is_none());
         lines.extend((!reads.is_empty()).then(|| format!("  only read: {reads}")));
         let writes =
             self.join_working(|own| own.derived && own.is_get() && own.writes == Some(true));
         lines.extend((!writes.is_empty()).then(|| format!("  read, and also write: {writes}")));
         lines.extend(self.describe_failures());
+        lines.extend(self.describe_recording());
         lines.extend(self.describe_dropped());
         if self.endpoints.iter().any(|own| self.progress.omitted.contains_key(&own.name)) {
             lines.extend(ADVICE.map(String::from));
@@ -175,7 +183,9 @@ impl ApiTrial<'_> {
         match self.progress.working.get(&endpoint.name) {
             Some(operation) => !operation.reads() && !suggests_read(endpoint),
             None => {
+                let omitted = self.progress.omitted.get(&endpoint.name);
                 !suggests_read(endpoint)
+                    && omitted.is_none_or(|omission| !omission.declaration.reads())
                     && !matches!(&*endpoint.method, "HEAD" | "OPTIONS" | "TRACE")
             }
         }

@@ -69,13 +69,19 @@ fn resolve_url(url: &str, config: &Config) -> Result<(String, String), String> {
     Ok((format!("{kind}:{port}"), target))
 }
 
+/// Checks the entries of `config.api`, whose paths are relative to `directory`. Returns a hash of
+/// the descriptions that are files.
+pub fn check_sources(config: &Config, directory: &Path) -> Result<u64, String> {
+    let mut described = String::new();
+    for entry in &config.api {
+        described += &check(Source::new(entry), config, directory)?;
+    }
+    Ok(crate::search::hash(&described))
+}
+
 /// Reports what is wrong with an entry, as far as that needs no running programs. Returns a text
 /// that changes whenever the endpoints of a file do.
-pub(super) fn check(
-    source: Source<'_>,
-    config: &Config,
-    directory: &Path,
-) -> Result<String, String> {
+fn check(source: Source<'_>, config: &Config, directory: &Path) -> Result<String, String> {
     if let Some(kind) = source.server.and_then(|server| server.split(':').next())
         && !config.programs.contains_key(kind)
     {
@@ -83,6 +89,11 @@ pub(super) fn check(
     }
     if source.is_url() {
         resolve_url(source.place, config).map(|_| String::new())
+    } else if source.is_test(config) || source.is_har(directory) {
+        Ok(String::new())
+    } else if config.programs.contains_key(source.place) && !directory.join(source.place).is_file()
+    {
+        Err(format!("to record the requests of `{}`, give it `test = true`", source.place))
     } else {
         Description::read(source.place, directory, &[]).map(|read| format!("{read:?}"))
     }
@@ -116,13 +127,15 @@ pub(super) fn load(
 ) -> Result<(), String> {
     let description = if source.is_url() {
         fetch(source.place, caller, all)?
+    } else if source.is_test(caller.config) || source.is_har(directory) {
+        return Ok(());
     } else {
         Description::read(source.place, directory, all)?
     };
     match description {
         Description::Http { endpoints, bases } => {
             let Candidate { server, fit, .. } =
-                find_http_server(source, caller, &endpoints, &bases)?;
+                find_http_server(source, source.place, caller, &endpoints, &bases)?;
             for endpoint in endpoints {
                 let path = endpoint.base.as_ref().unwrap_or(&fit.base).clone() + &endpoint.path;
                 all.push(Endpoint { server: server.clone(), path, ..endpoint });
@@ -147,7 +160,7 @@ fn add_grpc_service(
     all: &mut Vec<Endpoint>,
 ) -> Result<(), String> {
     let sample = service.iter().filter(|method| method.problem.is_none()).take(2);
-    let found = choose(source, caller, &mut |caller, server| {
+    let found = choose(source, source.place, caller, &mut |caller, server| {
         let has_method = sample.clone().any(|own| caller.system.has_method(server, &own.path));
         has_method.then(|| Fit { score: 0, base: String::new() })
     })?;
@@ -165,9 +178,23 @@ fn add_grpc_service(
     Ok(())
 }
 
+/// Returns the server for the requests that were recorded at `url`, and whether it has their paths
+/// or their port.
+pub(super) fn find_recorded_server(
+    source: Source<'_>,
+    url: &str,
+    caller: &mut TrialCaller<'_>,
+    endpoints: &[Endpoint],
+) -> Result<(String, bool), String> {
+    let found = find_http_server(source, url, caller, endpoints, &[String::new()])?;
+    let has_port = resolve_url(url, caller.config).is_ok_and(|(server, _)| server == found.server);
+    Ok((found.server, found.fit.score > 1 || has_port))
+}
+
 /// Returns the server and the base path at which most endpoints differ from an unknown path.
 fn find_http_server(
     source: Source<'_>,
+    url: &str,
     caller: &mut TrialCaller<'_>,
     endpoints: &[Endpoint],
     bases: &[String],
@@ -181,7 +208,7 @@ fn find_http_server(
         sample.retain(|own| own.method == "GET");
     }
     sample.truncate(SAMPLE_SIZE);
-    let found = choose(source, caller, &mut |caller, server| {
+    let found = choose(source, url, caller, &mut |caller, server| {
         let mut best: Option<Fit> = None;
         for base in bases {
             let score = score_base(caller, server, base, &sample)?;
@@ -219,14 +246,15 @@ fn score_base(
     Some(2 * known + usize::from(known == 0 && unknown.status == 401))
 }
 
-/// Returns the server with the highest rank.
+/// Returns the server with the highest rank. `url` may name one.
 fn choose(
     source: Source<'_>,
+    url: &str,
     caller: &mut TrialCaller<'_>,
     score: &mut Scorer<'_>,
 ) -> Result<Option<Candidate>, String> {
     let (config, place) = (caller.config, source.place);
-    let url_server = resolve_url(place, config).ok().map(|(server, _)| server);
+    let url_server = resolve_url(url, config).ok().map(|(server, _)| server);
     for _ in 0..ATTEMPTS {
         let mut found = Vec::new();
         for server in caller.system.servers() {

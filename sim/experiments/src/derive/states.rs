@@ -72,6 +72,7 @@ impl ApiTrial<'_> {
             || failure.status == 404
                 && (lacks_id || endpoint.method == "GET" && failure.declaration.args.is_empty())
             || !failure.declaration.setup.is_empty()
+            || self.is_recorded(name)
         {
             return Ok(());
         }

@@ -5,6 +5,7 @@ use super::links::IF_MATCH;
 use super::names::trial_order;
 use super::progress::{Progress, Task};
 use super::read_backs::Watched;
+use super::recorded::{Account, Recording, Replayed};
 use super::{Services, servers};
 use crate::caller::Caller;
 use serde_json::Value;
@@ -25,6 +26,8 @@ pub enum Stop {
     Reboot,
     /// The caller has ended the trial.
     Cancelled,
+    /// The recorded login does not work with this account.
+    Login(String),
     Error(String),
 }
 
@@ -37,7 +40,8 @@ pub struct ApiTrial<'a> {
     /// The scenario's `config.operations`, with only the keys that the user wrote.
     pub(super) overrides: &'a Value,
     pub(super) directory: &'a Path,
-    /// The endpoints of the descriptions.
+    pub(super) replayed: Option<Replayed<'a>>,
+    /// The endpoints of the recordings, and then those of the descriptions.
     pub(super) endpoints: Vec<Endpoint>,
     /// The updates with an optional `If-Match`, each with that header and another name.
     pub(super) conditional_updates: Vec<Endpoint>,
@@ -65,18 +69,10 @@ fn to_conditional(endpoint: &Endpoint) -> Option<Endpoint> {
 }
 
 impl<'a> ApiTrial<'a> {
-    /// Checks the descriptions of `config`, whose paths are relative to `directory`. Also returns a
-    /// hash of those that are files.
-    pub fn new(
-        config: &'a Config,
-        overrides: &'a Value,
-        directory: &'a Path,
-    ) -> Result<(ApiTrial<'a>, u64), String> {
-        let mut described = String::new();
-        for entry in &config.api {
-            described += &servers::check(Source::new(entry), config, directory)?;
-        }
-        let trial = ApiTrial {
+    /// The paths in `config` are relative to `directory`.
+    pub fn new(config: &'a Config, overrides: &'a Value, directory: &'a Path) -> ApiTrial<'a> {
+        ApiTrial {
+            replayed: None,
             config,
             overrides,
             directory,
@@ -88,8 +84,16 @@ impl<'a> ApiTrial<'a> {
             watched: None,
             awaited_in_vain: RefCell::default(),
             prompt_sources: RefCell::default(),
-        };
-        Ok((trial, crate::search::hash(&described)))
+        }
+    }
+
+    /// Adds the operations of a recording, whose [`Recording::configure`] has given `config`.
+    pub fn replay(&mut self, recording: &'a Recording, account: Account) {
+        self.replayed = Some(Replayed::new(recording, account));
+    }
+
+    pub(super) fn is_recorded(&self, name: &str) -> bool {
+        self.replayed.as_ref().is_some_and(|replayed| replayed.position(name).is_some())
     }
 
     pub fn progress(&self) -> &Progress {
@@ -111,7 +115,8 @@ impl<'a> ApiTrial<'a> {
         // The trial must notice an operation that ends the session.
         caller.renews_sessions = false;
         let caller = &mut caller;
-        self.begin(caller).map_err(Stop::Error)?;
+        self.load(caller).map_err(Stop::Error)?;
+        self.begin(caller)?;
         while let Some(task) = self.progress.tasks.pop_front() {
             self.progress.finished_tasks += 1;
             let result = self.run_task(caller, &task);
@@ -124,14 +129,15 @@ impl<'a> ApiTrial<'a> {
         Ok(())
     }
 
-    /// Loads the endpoints, logs in, and plans the first pass.
-    fn begin(&mut self, caller: &mut TrialCaller<'_>) -> Result<(), String> {
+    /// Loads the endpoints, and finds their servers.
+    fn load(&mut self, caller: &mut TrialCaller<'_>) -> Result<(), String> {
         self.endpoints.clear();
         self.shared_data = None;
         self.watched = None;
         for entry in &self.config.api {
             servers::load(Source::new(entry), caller, self.directory, &mut self.endpoints)?;
         }
+        self.load_recording(caller)?;
         self.conditional_updates = self.endpoints.iter().filter_map(to_conditional).collect();
         for Endpoint { name, .. } in &mut self.conditional_updates {
             let is_taken = |name: &str| self.endpoints.iter().any(|own| own.name == name);
@@ -139,10 +145,24 @@ impl<'a> ApiTrial<'a> {
         }
         let mut own = self.config.operations.clone();
         own.retain(|_, operation| operation.has_request());
+        self.replayed.iter().for_each(|replayed| replayed.assign_steps(&mut own));
         self.default_server = servers::assign(&mut own, &self.endpoints, self.config);
         self.progress.working.extend(own);
-        self.check_overrides()?;
-        self.log_in(caller, true)?;
+        self.check_overrides()
+    }
+
+    /// Logs in, and plans the first pass.
+    fn begin(&mut self, caller: &mut TrialCaller<'_>) -> Result<(), Stop> {
+        let mut steps = self.config.session.iter().flat_map(|session| session.steps());
+        let is_recorded = steps.any(|step| self.replayed.iter().any(|own| own.has_step(step)));
+        if is_recorded && !self.progress.has_begun {
+            // What looks like a login may create its account, and so succeed only once.
+            self.log_in(caller, true)
+                .and_then(|()| self.log_in(caller, true))
+                .map_err(Stop::Login)?;
+        } else {
+            self.log_in(caller, true).map_err(Stop::Error)?;
+        }
         if !self.progress.has_begun {
             self.progress.has_begun = true;
             let pending = self.list_candidates();
@@ -160,7 +180,7 @@ impl<'a> ApiTrial<'a> {
     fn list_candidates(&self) -> Vec<&Endpoint> {
         let mut all = Vec::from_iter(self.endpoints.iter().chain(&self.conditional_updates));
         all.retain(|own| !self.is_replaced(own) && !self.is_skipped(own));
-        all.sort_by_cached_key(|endpoint| trial_order(endpoint));
+        all.sort_by_cached_key(|own| (!self.is_recorded(&own.name)).then(|| trial_order(own)));
         all
     }
 
@@ -172,6 +192,7 @@ impl<'a> ApiTrial<'a> {
         let endpoint = match task {
             Task::Try(name)
             | Task::TryAfterOthers(name)
+            | Task::TryAlone(name)
             | Task::FindBodies(name)
             | Task::Classify(name) => self.find_endpoint(name).cloned(),
             _ => None,
@@ -190,19 +211,22 @@ impl<'a> ApiTrial<'a> {
         match (task, &endpoint) {
             (Task::Try(_), Some(endpoint)) => return self.try_endpoint(caller, endpoint),
             (Task::TryAfterOthers(_), Some(own)) => return self.try_after_others(caller, own),
+            (Task::TryAlone(_), Some(endpoint)) => return self.try_alone(caller, endpoint),
+            (Task::Reboot, _) => return Err(Stop::Reboot),
             (Task::RepeatStep(step), _) => return self.repeat_step(caller, step),
             (Task::CheckDamage(name), _) => return self.check_for_damage(caller, name),
             (Task::FindBodies(_), Some(endpoint)) => return self.find_bodies(caller, endpoint),
             (Task::Classify(_), Some(endpoint)) => self.classify(caller, endpoint),
             (Task::FindWritingReads, _) => self.find_writing_reads(caller),
-            (Task::EndPass, _) => self.end_pass(caller),
+            (Task::EndPass, _) => self.end_pass(),
+            (Task::BeginChecks, _) => self.begin_checks(caller),
             (Task::EndChecks, _) => self.end_checks(),
             (_, None) => {}
         }
         Ok(())
     }
 
-    fn end_pass(&mut self, caller: &mut TrialCaller<'_>) {
+    fn end_pass(&mut self) {
         let count = self.progress.working.len();
         let has_learned = self.progress.passes == 0 || count > self.progress.working_before_pass;
         self.progress.passes += 1;
@@ -215,24 +239,30 @@ impl<'a> ApiTrial<'a> {
             tasks.extend(open.iter().map(|own| Task::TryAfterOthers(own.name.clone())));
             tasks.push(Task::EndPass);
         } else {
-            self.progress.is_checking = true;
-            self.add_read_backs(caller);
-            if self.progress.private.is_none() {
-                let working = self.progress.working.values();
-                let repeatable = working.filter(|own| own.derived && own.fails.is_empty());
-                self.progress.private = self.find_private(caller, &mut repeatable.cloned());
-            }
-            let mut derived =
-                Vec::from_iter(self.progress.working.iter().filter(|(_, own)| own.derived));
-            derived.sort_by_key(|(_, operation)| !operation.is_get());
-            tasks.extend(derived.into_iter().map(|(name, _)| Task::CheckDamage(name.clone())));
-            tasks.push(Task::EndChecks);
+            tasks = self.plan_repetitions();
+            tasks.push(Task::BeginChecks);
         }
         self.progress.tasks.extend(tasks);
     }
 
+    fn begin_checks(&mut self, caller: &mut TrialCaller<'_>) {
+        self.progress.is_checking = true;
+        self.omit_logs(caller);
+        self.add_read_backs(caller);
+        if self.progress.private.is_none() {
+            let working = self.progress.working.values();
+            let repeatable = working.filter(|own| own.derived && own.fails.is_empty());
+            self.progress.private = self.find_private(caller, &mut repeatable.cloned());
+        }
+        let mut derived =
+            Vec::from_iter(self.progress.working.iter().filter(|(_, own)| own.derived));
+        derived.sort_by_key(|(_, operation)| !operation.is_get());
+        let checks = derived.into_iter().map(|(name, _)| Task::CheckDamage(name.clone()));
+        self.progress.tasks.extend(checks.chain([Task::EndChecks]));
+    }
+
     fn end_checks(&mut self) {
-        for name in std::mem::take(&mut self.progress.repeated_steps) {
+        for name in std::mem::take(&mut self.progress.auxiliary) {
             self.progress.omitted.remove(&name);
             if !self.progress.is_needed(&name) {
                 self.progress.working.remove(&name);
@@ -255,8 +285,15 @@ impl<'a> ApiTrial<'a> {
 
     /// Returns true if a hand-written operation has the endpoint's name or its request.
     pub(super) fn is_replaced(&self, endpoint: &Endpoint) -> bool {
+        let recorded = self.replayed.as_ref().filter(|_| self.is_recorded(&endpoint.name));
         self.config.operations.iter().any(|(name, own)| {
-            own.has_request() && (*name == endpoint.name || own.line() == endpoint.line())
+            // A recording still reads the page that gives the login its token, and all operations
+            // of GraphQL have one path.
+            let is_distinct = recorded.is_some_and(|recorded| {
+                self.config.is_session_step(name) || recorded.is_graphql(&endpoint.name)
+            });
+            let has_line = own.line() == endpoint.line() && !is_distinct;
+            own.has_request() && (*name == endpoint.name || has_line)
         })
     }
 

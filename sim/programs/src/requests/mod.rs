@@ -6,6 +6,7 @@
 mod connection;
 mod exchange;
 mod table;
+mod test_traffic;
 mod transcript;
 mod tries;
 
@@ -13,6 +14,7 @@ pub(crate) use crate::wire::Status;
 pub(crate) use connection::{FailureKind, Route};
 pub(crate) use exchange::Exchange;
 pub(crate) use table::{Peers, Sample, Source, Table, count_samples};
+pub(crate) use test_traffic::TestTraffic;
 pub(crate) use tries::{Comparison, Round, TRIES, Try};
 
 use crate::base::address::PROBE_ADDRESS;
@@ -52,6 +54,8 @@ pub(crate) struct Requests {
     first_calls: VecMap<NodeId, Time>,
     /// Whether a driver has established a connection.
     pub(crate) has_driver_connected: bool,
+    /// `None` unless the run records the requests of its tests.
+    pub(crate) test_traffic: Option<TestTraffic>,
 }
 
 impl Requests {
@@ -69,6 +73,9 @@ impl Requests {
             }
         }
         let Some((peers, connection)) = self.connections.get_mut(&key) else { return };
+        if let Some(traffic) = self.test_traffic.as_mut().filter(|_| peers.source == Source::Test) {
+            traffic.observe(key, *peers, event);
+        }
         match event {
             TapEvent::Opened { .. } => {}
             TapEvent::Connected => {

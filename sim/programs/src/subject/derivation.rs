@@ -1,7 +1,7 @@
 //! Boots a scenario's programs without faults, so that operations derived from `config.api` can be
 //! tried on them. The requests are sent in the epilogue of an otherwise empty run.
 
-use super::{Purpose, StartedRun, start_run};
+use super::{Purpose, StartedRun, recordings, start_run};
 use crate::config::{Client, Config};
 use crate::experiments::Booted;
 use crate::host::{Epilogue, ProgramHost, ProgramProtocol};
@@ -15,8 +15,10 @@ use squall::engine::scenario::{Document, ScenarioError};
 use squall::engine::subject::{
     Derivation, OutputPaths, PlanError, PlanKey, Planner, ProgramPlan, ProtocolSubject, RunOptions,
 };
+use squall_config::api::Exchange;
 use squall_config::toml::format_value;
-use squall_experiments::derive::{ApiTrial, OnProgress, Progress, Stop};
+use squall_experiments::derive::check_sources;
+use squall_experiments::derive::{Account, ApiTrial, OnProgress, Progress, Recording, Stop};
 use std::hash::Hasher;
 use std::path::Path;
 
@@ -28,6 +30,8 @@ const REBOOTS_MAX: usize = 12;
 struct StoredTrial {
     /// A hash of the programs, the descriptions and the settings.
     inputs: String,
+    #[serde(default)]
+    account: Account,
     stage: Stage,
 }
 
@@ -39,18 +43,45 @@ enum Stage {
 }
 
 /// Returns a hash of everything that the result of a trial depends on.
-fn identify_inputs(boot: &Plan, table: &Value, codec: &Codec, descriptions: u64) -> String {
-    let mut plan = Plan { name: String::new(), ..boot.clone() };
-    ProgramPlan(&mut plan).remove(&[PlanKey::Host, PlanKey::FilesFrom]);
+fn identify_inputs(
+    boots: &[&Plan],
+    table: &Value,
+    codec: &Codec,
+    descriptions: u64,
+    recorded: &[Vec<Exchange>],
+) -> String {
+    let mut plans = Vec::new();
+    for boot in boots {
+        let mut plan = Plan { name: String::new(), ..(*boot).clone() };
+        ProgramPlan(&mut plan).remove(&[PlanKey::Host, PlanKey::FilesFrom]);
+        plans.push(plan);
+    }
     let keys = ["api", "operations", "protos", "session"].map(|key| &table[key]);
     let (wait, protos) = (&table["compare"]["wait"], codec.protos.to_inline());
-    let inputs = json!([plan, keys, wait, protos, descriptions, env!("CARGO_PKG_VERSION")]);
+    let inputs = json!([plans, keys, wait, protos, descriptions, env!("CARGO_PKG_VERSION")]);
     let mut hasher = FixedHasher::new();
     hasher.write(inputs.to_string().as_bytes());
+    for Exchange { method, target, headers, body, status, content, .. } in recorded.iter().flatten()
+    {
+        // The length stands for a response, since all of them may be hundreds of megabytes.
+        let texts = [method, target, body].map(String::as_str);
+        headers
+            .iter()
+            .map(|(_, value)| value)
+            .chain(texts)
+            .for_each(|own| hasher.write(own.as_bytes()));
+        hasher.write_u16(*status);
+        hasher.write_usize(content.len());
+    }
     format!("{:016x}", hasher.finish())
 }
 
-fn to_derivation(trial: &ApiTrial<'_>, inputs: String, was_stopped: bool) -> Derivation {
+fn to_derivation(
+    trial: &ApiTrial<'_>,
+    inputs: String,
+    account: Account,
+    was_stopped: bool,
+) -> Derivation {
     let mut derivation = trial.to_derivation();
     let stage = if was_stopped {
         Stage::Unfinished(trial.progress().clone().into())
@@ -62,7 +93,7 @@ fn to_derivation(trial: &ApiTrial<'_>, inputs: String, was_stopped: bool) -> Der
             failing: derivation.failing_writes.clone(),
         }
     };
-    derivation.state = json!(StoredTrial { inputs, stage });
+    derivation.state = json!(StoredTrial { inputs, account, stage });
     derivation.was_stopped = was_stopped;
     derivation
 }
@@ -82,43 +113,128 @@ pub(crate) fn derive(
     }
     config.operations.retain(|_, it| !it.skip);
     let directory = Path::new(document.name()).parent().unwrap_or(Path::new(""));
-    let (mut trial, descriptions) =
-        ApiTrial::new(&config, &table["operations"], directory).map_err(locate)?;
-    let (codec, plan) = (Codec::new(&config, directory).map_err(locate)?, plan_boot(document)?);
-    let inputs = identify_inputs(&plan, &table, &codec, descriptions);
-    match StoredTrial::deserialize(earlier).ok().filter(|stored| stored.inputs == inputs) {
-        Some(StoredTrial {
-            stage: Stage::Finished { config, report, described, failing }, ..
-        }) => {
-            let mut derivation = Derivation::default();
-            derivation.config = config;
-            derivation.report = report;
-            derivation.described = described;
-            derivation.failing_writes = failing;
-            derivation.state = earlier.clone();
-            return Ok(derivation);
-        }
-        Some(StoredTrial { stage: Stage::Unfinished(progress), .. }) => trial.resume(*progress),
-        None => {}
+    let descriptions = check_sources(&config, directory).map_err(locate)?;
+    let mut recorded = recordings::read_files(&config, directory).map_err(locate)?;
+    let (codec, plan) = (Codec::new(&config, directory).map_err(locate)?, plan_boot(document, "")?);
+    let mut tests = Vec::new();
+    for test in recordings::list_tests(&config) {
+        tests.push((test, plan_boot(document, test.place)?));
+    }
+    let plans = [&plan].into_iter().chain(tests.iter().map(|(_, plan)| plan));
+    let inputs = identify_inputs(&Vec::from_iter(plans), &table, &codec, descriptions, &recorded);
+    let mut stored =
+        StoredTrial::deserialize(earlier).ok().filter(|stored| stored.inputs == inputs);
+    let finished = stored.take_if(|stored| matches!(stored.stage, Stage::Finished { .. }));
+    if let Some(Stage::Finished { config, report, described, failing }) =
+        finished.map(|own| own.stage)
+    {
+        let mut derivation = Derivation::default();
+        derivation.config = config;
+        derivation.report = report;
+        derivation.described = described;
+        derivation.failing_writes = failing;
+        derivation.state = earlier.clone();
+        return Ok(derivation);
     }
     // Each call makes some progress, however late it is.
     _ = on_progress(0, 0);
-    let mut reboots = 0;
-    while reboots <= REBOOTS_MAX {
-        let working = trial.count_working();
-        let result = boot(&plan, options, &mut |epilogue| {
-            trial.run(&mut Booted::new(epilogue, &config, &codec), on_progress)
-        });
-        match result.map_err(|error| super::plan_error(document.name(), error.0))? {
-            Err(Stop::Reboot) if trial.count_working() > working => reboots = 1,
-            Err(Stop::Reboot) => reboots += 1,
-            Err(Stop::Error(message)) => return Err(locate(message)),
-            Err(Stop::Cancelled) => return Ok(to_derivation(&trial, inputs, true)),
-            Ok(()) => return Ok(to_derivation(&trial, inputs, false)),
-        }
+    for (test, plan) in &tests {
+        let exchanges = recordings::record_test(*test, &config, plan, options);
+        recorded.push(exchanges.map_err(|error| super::plan_error(document.name(), error.0))?);
     }
-    let names = trial.list_harmful().join(", ");
-    Err(locate(format!("too many operations break the system; give these `skip = true`: {names}")))
+    let recording = (!recorded.is_empty()).then(|| Recording::new(recorded, &config));
+    let recording = recording.transpose().map_err(locate)?;
+    let overrides = &table["operations"];
+    Setting { document, options, plan, directory, overrides, inputs, recording }.try_accounts(
+        &config,
+        stored,
+        on_progress,
+    )
+}
+
+/// What all boots of a trial have in common.
+struct Setting<'a, 'o> {
+    document: &'a Document,
+    options: &'a RunOptions<'o>,
+    plan: Plan,
+    directory: &'a Path,
+    overrides: &'a Value,
+    inputs: String,
+    recording: Option<Recording>,
+}
+
+impl Setting<'_, '_> {
+    fn error(&self, message: String) -> ScenarioError {
+        self.document.error_at(&["config", "api"], message)
+    }
+
+    /// Runs the trial with the first account whose login works.
+    fn try_accounts(
+        &self,
+        config: &Config,
+        stored: Option<StoredTrial>,
+        on_progress: &mut OnProgress<'_>,
+    ) -> Result<Derivation, ScenarioError> {
+        let (accounts, mut progress) = match (stored, &self.recording) {
+            (Some(StoredTrial { account, stage: Stage::Unfinished(progress), .. }), _) => {
+                (vec![account], *progress)
+            }
+            (_, Some(recording)) => (recording.list_accounts(), Progress::default()),
+            (_, None) => (vec![Account::Recorded], Progress::default()),
+        };
+        let mut first_problem = None;
+        for account in accounts {
+            let recorded = self.recording.as_ref();
+            let configured = recorded.map(|own| own.configure(config, self.overrides, account));
+            let config = configured.as_ref().unwrap_or(config);
+            let mut trial = ApiTrial::new(config, self.overrides, self.directory);
+            recorded.into_iter().for_each(|recording| trial.replay(recording, account));
+            trial.resume(std::mem::take(&mut progress));
+            let was_stopped = match self.run(&mut trial, config, on_progress)? {
+                Ok(()) => false,
+                Err(Stop::Cancelled) => true,
+                Err(Stop::Login(problem)) => {
+                    first_problem.get_or_insert(problem);
+                    continue;
+                }
+                Err(Stop::Error(message)) => return Err(self.error(message)),
+                Err(Stop::Reboot) => {
+                    let names = trial.list_harmful().join(", ");
+                    let advice = format!("give these `skip = true`: {names}");
+                    return Err(
+                        self.error(format!("too many operations break the system; {advice}"))
+                    );
+                }
+            };
+            return Ok(to_derivation(&trial, self.inputs.clone(), account, was_stopped));
+        }
+        let failed = self.recording.as_ref().zip(first_problem);
+        let (recording, problem) = failed.expect("only a recorded login has several tries");
+        Err(self.error(recording.explain_failed_login(&problem)))
+    }
+
+    /// Boots the programs until the trial ends, or has asked for too many boots.
+    fn run(
+        &self,
+        trial: &mut ApiTrial<'_>,
+        config: &Config,
+        on_progress: &mut OnProgress<'_>,
+    ) -> Result<Result<(), Stop>, ScenarioError> {
+        let codec = Codec::new(config, self.directory).map_err(|problem| self.error(problem))?;
+        let mut reboots = 0;
+        while reboots <= REBOOTS_MAX {
+            let working = trial.count_working();
+            let result = boot(&self.plan, self.options, &mut |epilogue| {
+                trial.run(&mut Booted::new(epilogue, config, &codec), on_progress)
+            });
+            match result.map_err(|error| super::plan_error(self.document.name(), error.0))? {
+                Err(Stop::Reboot) if trial.count_working() > working => reboots = 1,
+                Err(Stop::Reboot) => reboots += 1,
+                result => return Ok(result),
+            }
+        }
+        Ok(Err(Stop::Reboot))
+    }
 }
 
 /// Rejects a scenario whose descriptions have not been turned into operations.
@@ -133,8 +249,8 @@ pub(super) fn require_derived(document: &Document) -> Result<(), ScenarioError> 
     Ok(())
 }
 
-/// Returns a plan that only starts the programs and runs their setup.
-fn plan_boot(document: &Document) -> Result<Plan, ScenarioError> {
+/// Returns a plan that only starts the programs and runs their setup, and the driver named `test`.
+fn plan_boot(document: &Document, test: &str) -> Result<Plan, ScenarioError> {
     let mut document = document.clone();
     for key in ["api", "compare", "operations", "operations_from", "protos", "session", "workload"]
     {
@@ -160,8 +276,9 @@ fn plan_boot(document: &Document) -> Result<Plan, ScenarioError> {
     checks.iter_mut().for_each(|check| check.history = false);
     document.set(&format!("config.final_checks={}", format_value(&json!(checks))))?;
     let mut plan = Planner::new(crate::subject(), document)?.plan(0)?;
-    if let Some(config) = Config::of_plan(&plan) {
-        Config { drivers: Vec::new(), final_checks: Vec::new(), ..config }.store_in(&mut plan);
+    if let Some(mut config) = Config::of_plan(&plan) {
+        config.drivers.retain(|driver| driver.test && driver.name == test);
+        Config { final_checks: Vec::new(), ..config }.store_in(&mut plan);
     }
     Ok(plan)
 }

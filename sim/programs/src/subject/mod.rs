@@ -10,6 +10,7 @@ mod moving;
 mod outages;
 mod packing;
 mod plan_config;
+mod recordings;
 mod unused_properties;
 
 use crate::assertions::Assertions;
@@ -397,6 +398,8 @@ enum Purpose<'a> {
     Control(&'a Rounds),
     /// The run ends by dumping the nodes' durable files, and the core files of failed programs.
     Dump,
+    /// The run only boots, and records the requests of its tests.
+    Recording,
 }
 
 /// Tells the load of a run whether the run is a control of recovery.
@@ -435,7 +438,7 @@ fn start_run<P: ProgramProtocol>(
     require_installed(check_needs(plan))?;
     let boot_seed = squall::engine::subject::ProgramPlan(plan).boot_seed(plan.seed);
     let replica_fields = match purpose {
-        Purpose::Control(_) => None,
+        Purpose::Control(_) | Purpose::Recording => None,
         Purpose::Verdict | Purpose::Dump => learn_replica_masks::<P>(plan, options)?,
     };
     let SplitPlan {
@@ -470,6 +473,7 @@ fn start_run<P: ProgramProtocol>(
         run.interceptor.get_mut().record_calls(run.rules.revision);
     }
     let run = Rc::new(run);
+    run.health().requests.test_traffic = (purpose == Purpose::Recording).then(Default::default);
     run.interleaving().script = delay_script;
     test_templates::validate(&test_commands, &run.roster).map_err(PlanError)?;
     run.cluster().add_test_commands(&test_commands, plan.seed, &run.roster);

@@ -82,7 +82,7 @@ impl TestResult {
             lines.extend(format_warning_hint(paint));
         }
         if self.coverage.operations.is_empty() {
-            let hint = "to find races and lost writes, add --api with an OpenAPI or .proto file, \
+            let hint = "to find races and lost writes, add --api with OpenAPI, .proto or HAR, \
                         or declare `config.operations`; see `squall help guide test`";
             lines.extend(format_paragraph("hint", hint, paint));
         } else if self.has_experiments && summary.groups.iter().any(|own| own.is_new_failure()) {
