@@ -22,6 +22,8 @@ impl ApiTrial<'_> {
             }
             let mut latest = self.call(caller, read);
             let has_changed = |_| {
+                // A log may omit the requests of an administrator, but not the login.
+                _ = self.log_in(caller, false);
                 caller.wait(FLUSH);
                 let next = caller.send_with(read, &latest.args, SESSION);
                 // A page always has a new token, but its texts can stay the same.

@@ -264,3 +264,17 @@ fn new_account_repeats_the_sign_up_under_another_name() {
     let body = r#"{"password": "{password}", "user": "ann{account}"}"#;
     assert!(config.operations.values().all(|step| step.body.as_deref() == Some(body)));
 }
+
+#[test]
+fn log_that_grows_without_writes_is_left_out() {
+    fn serve(state: &mut Value, Request { route, .. }: &Request<'_>) -> (u16, Value) {
+        match route {
+            ["POST", "login"] => (200, insert(state, "logs", json!({}))),
+            ["GET", kind] => (200, list(state, kind).into()),
+            _ => (404, Value::Null),
+        }
+    }
+    let tried = replay(&format!("{LOGIN}\nGET /logs | | 200\nGET /stats | | 200"), serve);
+    assert_eq!(Vec::from_iter(tried.operations.keys()), ["get-stats", "login"]);
+    assert!(tried.report.contains("as a log does"), "{}", tried.report);
+}
