@@ -35,6 +35,7 @@ class Service:
     pip: str | None = None
     npm: NpmPackage | None = None
     go: GoModule | None = None
+    recording: str | None = None
 
     def read_scenario(self) -> str:
         names = [self.name] if self.database is None else [self.name, self.database]

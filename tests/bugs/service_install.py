@@ -84,4 +84,6 @@ def install(service: Service, cache: Path) -> Path:
         install_npm_package(service.npm, service.version, directory / "npm")
     if service.go is not None and not (directory / "go").exists():
         build_go_programs(service.go, service.version, directory / "go")
+    if service.recording is not None:
+        shutil.copy(DIRECTORY / service.recording, directory)
     return directory
