@@ -13,6 +13,7 @@ pages! {
         first_protocol "first-protocol": "a tutorial: write a protocol, find a bug in it, fix it"
         test "test": "test a service with one command, and read what that covered"
         services "services": "a tutorial: find and fix a double charge in a Compose project"
+        recordings "recordings": "a tutorial: click through a web application, and find a race"
         exec "exec": "a tutorial: find and replay races in the tests that you already have"
         concepts "concepts" (formerly glossary): "how squall works, and what its terms mean"
     }
@@ -26,7 +27,7 @@ pages! {
     "real programs" {
         compose "compose": "change the settings and faults of a Compose project"
         recovery "recovery": "check that a service recovers, without test code"
-        api "api": "send traffic from OpenAPI or .proto files, with a login"
+        api "api": "send traffic from OpenAPI, .proto files or a recording, with a login"
         pairs "pairs": "the experiments that find races and partial writes, without assertions"
         rollouts "rollouts": "test a deployment and its rollback under traffic"
         programs "programs": "test a program without containers; add load and final checks"
