@@ -27,7 +27,7 @@ impl Standalone for Idle {
     }
 
     fn list(planning: &Planning<'_>, selected: &Selected<'_>) -> Vec<Entry> {
-        let names = selected.reads.iter().chain(selected.writes);
+        let names = selected.writes.iter().chain(selected.reads);
         let groups = names.map(|name| Group::of_operation(&planning.config, name)).collect();
         let schedule = Schedule::Idle(Idle { groups, length: LONG_WAIT });
         let entry = Entry::new(Stage::Idle, 0, planning.new_standalone(schedule));

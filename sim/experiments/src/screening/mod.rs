@@ -160,10 +160,10 @@ impl Standalone for Screen {
     }
 
     fn run(&self, script: &mut Script<'_, '_>, trial: &mut Trial) -> Result<(), String> {
-        let mut tolerance = changes::Tolerance::default();
+        let mut shared = rounds::Shared::default();
         for pair in &self.pairs {
-            // A pair whose setup fails is left to its own runs.
-            let _ = rounds::screen(script, pair, &mut tolerance, &mut trial.screening);
+            // A pair that cannot be screened is left to its own runs.
+            let _ = rounds::screen(script, pair, &mut shared, &mut trial.screening);
         }
         Ok(())
     }

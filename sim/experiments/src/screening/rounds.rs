@@ -2,6 +2,7 @@
 
 use super::changes::{Changes, Symbols, Tolerance};
 use super::{Screening, Suspect, list_surveys, to_key};
+use crate::caller::PAUSE;
 use crate::conflicts::Promise;
 use crate::experiment::Group;
 use crate::judge::list_unexpected;
@@ -20,6 +21,8 @@ const RANKED_HOLDS_MAX: usize = 3;
 const HOLDS_MAX: usize = 8;
 /// Further suspects of a pair would most likely show the same race.
 const SUSPECTS_MAX: usize = 2;
+/// Bounds the steps of a run's waits. A worker that polls each resource slows down with each round.
+const IDLE_STEPS_MAX: u64 = 6_000;
 /// The sequential rounds, which run only as far as they are needed. A repetition shows what varies.
 const REFERENCES: [&[u32]; 6] = [&[0, 1], &[1, 0], &[0, 1], &[1, 0], &[0], &[1]];
 
@@ -39,8 +42,16 @@ struct Round {
     steps: Vec<Step>,
 }
 
-/// The reason why the rest of a pair is not screened.
-type Problem = Box<Reply>;
+/// The rest of a pair cannot be screened: its setup has failed, or the run has used up its steps.
+pub(super) struct Skipped;
+
+/// What the pairs of one run share.
+#[derive(Default)]
+pub(super) struct Shared {
+    /// What varies between rounds. Sharing this saves most repetitions.
+    tolerance: Tolerance,
+    idle_steps: u64,
+}
 
 struct Rounds<'a, 's, 'c> {
     script: &'a mut Script<'s, 'c>,
@@ -53,8 +64,7 @@ struct Rounds<'a, 's, 'c> {
     /// The latest responses to the reads that address no resource of a round.
     lists: Vec<(&'s String, Value)>,
     references: Vec<(Order, Round)>,
-    /// What varies is shared by the pairs of a run, which saves most repetitions.
-    tolerance: &'a mut Tolerance,
+    shared: &'a mut Shared,
     /// What each request does when it comes first.
     surveys: [Survey; 2],
 }
@@ -63,13 +73,16 @@ struct Rounds<'a, 's, 'c> {
 pub(super) fn screen(
     script: &mut Script<'_, '_>,
     pair: &Group,
-    tolerance: &mut Tolerance,
+    shared: &mut Shared,
     screening: &mut Screening,
-) -> Result<(), Problem> {
+) -> Result<(), Skipped> {
+    if shared.idle_steps >= IDLE_STEPS_MAX {
+        return Err(Skipped);
+    }
     let tables = script.caller.system.read_tables(None);
     let (only, reads, lists, references, surveys) = Default::default();
     let mut rounds =
-        Rounds { script, pair, tables, only, reads, lists, references, tolerance, surveys };
+        Rounds { script, pair, tables, only, reads, lists, references, shared, surveys };
     if !rounds.begin()? {
         return Ok(());
     }
@@ -100,7 +113,7 @@ pub(super) fn screen(
 
 impl Rounds<'_, '_, '_> {
     /// Runs both orders, and chooses what to observe. Returns false if no request succeeds.
-    fn begin(&mut self) -> Result<bool, Problem> {
+    fn begin(&mut self) -> Result<bool, Skipped> {
         let mut affected = BTreeSet::new();
         if !self.tables.by_name.is_empty() {
             self.add_reference()?;
@@ -185,19 +198,19 @@ impl Rounds<'_, '_, '_> {
     }
 
     /// Runs the next sequential round. Returns false if there is none.
-    fn add_reference(&mut self) -> Result<bool, Problem> {
+    fn add_reference(&mut self) -> Result<bool, Skipped> {
         let Some(order) = REFERENCES.get(self.references.len()) else { return Ok(false) };
         let round = self.run(&Sending::InOrder(order))?;
         self.surveys[order[0] as usize] = Survey::of_steps(&round.steps);
         for (_, earlier) in self.references.iter().filter(|(other, _)| other == order) {
-            self.tolerance.learn(&earlier.changes, &round.changes);
+            self.shared.tolerance.learn(&earlier.changes, &round.changes);
         }
         self.references.push((order.to_vec(), round));
         Ok(true)
     }
 
     /// Returns true if a round equals a sequential one.
-    fn is_sequential(&mut self, round: &Round) -> Result<bool, Problem> {
+    fn is_sequential(&mut self, round: &Round) -> Result<bool, Skipped> {
         let has_failure = !round.replies.values().all(Reply::is_success);
         loop {
             let is_equal = |(order, reference): &(Order, Round)| {
@@ -207,6 +220,7 @@ impl Rounds<'_, '_, '_> {
                     .all(|(client, own)| order.contains(client) || !own.is_success())
                     && list_unexpected(true, &round.replies, &reference.replies).is_empty()
                     && self
+                        .shared
                         .tolerance
                         .list_differences(&round.changes, &reference.changes)
                         .is_empty()
@@ -228,19 +242,19 @@ impl Rounds<'_, '_, '_> {
         let differences = self
             .references
             .iter()
-            .map(|(_, own)| self.tolerance.list_differences(&round.changes, &own.changes));
+            .map(|(_, own)| self.shared.tolerance.list_differences(&round.changes, &own.changes));
         let fields = differences.min_by_key(BTreeSet::len);
         let point = if let Sending::Held { point, .. } = sending { Some(point) } else { None };
         hash(&serde_json::json!([point, fields]).to_string())
     }
 
-    fn is_repetition_sequential(&mut self, sending: &Sending<'_>) -> Result<bool, Problem> {
+    fn is_repetition_sequential(&mut self, sending: &Sending<'_>) -> Result<bool, Skipped> {
         let round = self.run(sending)?;
         self.is_sequential(&round)
     }
 
-    fn run(&mut self, sending: &Sending<'_>) -> Result<Round, Problem> {
-        let mut calls = self.script.prepare_group(self.pair)?;
+    fn run(&mut self, sending: &Sending<'_>) -> Result<Round, Skipped> {
+        let mut calls = self.script.prepare_group(self.pair).map_err(|_| Skipped)?;
         let caller = &mut *self.script.caller;
         let Performance { replies, reached, steps } = match sending {
             Sending::InOrder(order) => {
@@ -262,7 +276,12 @@ impl Rounds<'_, '_, '_> {
             let (reply, label) = (&replies[&call.client], format!("request {}", call.client));
             caller.record(call, reply, label);
         }
-        caller.wait(self.script.wait);
+        let mut steps_left = IDLE_STEPS_MAX.saturating_sub(self.shared.idle_steps);
+        let has_waited = caller.idle(caller.config.compare.wait.unwrap_or(PAUSE), &mut steps_left);
+        self.shared.idle_steps = IDLE_STEPS_MAX - steps_left;
+        if !has_waited {
+            return Err(Skipped);
+        }
         let mut changes = Changes::default();
         self.observe_tables(&mut changes);
         self.observe_reads(&mut changes);
