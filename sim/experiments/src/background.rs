@@ -123,6 +123,11 @@ pub(crate) fn evaluate(trial: &Trial, verdict: &mut Verdict) {
     }
     let (mut later, own): (Vec<_>, Vec<_>) = calls.into_iter().partition(|call| call.is_background);
     later.truncate(CALLS_MAX);
+    if !later.is_empty() {
+        let note =
+            format!("`{}` has background steps, which get faults", verdict.comparison.operations);
+        verdict.comparison.notes.push(note);
+    }
     let calls = [&own[own.len().saturating_sub(POINTS_MAX)..], &later].concat();
     let class = trial.replies[&0].class;
     verdict.comparison.survey = serde_json::json!(Survey { class, calls, ..Survey::default() });

@@ -121,6 +121,9 @@ pub(crate) fn list_steps(trial: &Trial) -> Comparison {
     steps.dedup_by(|step, previous| step == previous && matches!(step, (Some(_), _)));
     steps.drain(..steps.len().saturating_sub(STEPS_MAX));
     let mut notes = trial.tables.problems.clone();
+    if !trial.tables.by_name.is_empty() {
+        notes.push("the rows of the databases are compared too".to_string());
+    }
     for Step { caller, node, .. } in trial.steps.iter().filter(|step| step.is_encrypted) {
         let note = format!(
             "the calls from {caller} to {node} are encrypted, so their holds are not ordered by \

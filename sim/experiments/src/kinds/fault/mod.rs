@@ -232,6 +232,8 @@ impl Kind for Fault {
                 format!("{node} was paused for {PAUSE} before {call}, while another replica got B")
             }
         };
+        let is_background = step.is_some_and(|step| step.is_background);
+        let text = if is_background { format!("After the reply, {text}") } else { text };
         Some(format!("{text}{}.", if self.repeats { ", and A was repeated" } else { "" }))
     }
 

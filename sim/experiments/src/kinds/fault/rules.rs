@@ -105,7 +105,10 @@ impl Case<'_> {
         let (mut own, initial) = (self.list_own()?, self.compare_with(&[], &Variation::Plain)?);
         let is_lost = |difference: &Difference| difference.change != Change::Value;
         let is_untouched = own.iter().all(|difference| difference.is_among(&initial));
-        if own.iter().any(is_lost) || !own.is_empty() && is_untouched {
+        let at_reply = self.compare_with(&[0], &Variation::Unfinished(None))?;
+        // What only background work would have changed is stuck, and not lost.
+        let was_written = self.is_accepted() || !own.iter().all(|own| own.is_among(&at_reply));
+        if own.iter().any(is_lost) || !own.is_empty() && is_untouched && was_written {
             own.sort_by_key(|difference| !is_lost(difference));
             return Ok(if self.is_accepted() { None } else { Some((WRITE_LOST, own)) });
         }
