@@ -2,7 +2,7 @@
 
 use super::changes::{Changes, Symbols, Tolerance};
 use super::{Screening, Suspect, list_surveys, to_key};
-use crate::caller::PAUSE;
+use crate::caller::{PAUSE, SESSION};
 use crate::conflicts::Promise;
 use crate::experiment::Group;
 use crate::judge::list_unexpected;
@@ -79,6 +79,8 @@ pub(super) fn screen(
     if shared.idle_steps >= IDLE_STEPS_MAX {
         return Err(Skipped);
     }
+    // A login can add rows, which no later round does.
+    script.caller.log_in(SESSION).map_err(|_| Skipped)?;
     let tables = script.caller.system.read_tables(None);
     let (only, reads, lists, references, surveys) = Default::default();
     let mut rounds =
