@@ -112,7 +112,7 @@ fn documented_commands_and_options_exist() {
                 let option = code.split_whitespace().next().unwrap_or_default();
                 let is_option = option.starts_with("--") && !option.ends_with('-');
                 let known = commands.values().any(|help| has_option(help, option));
-                if is_option && !known && page != "containers.md" && page != "deploying.md" {
+                if is_option && !known && page != "ci.md" && page != "deploying.md" {
                     mismatches.push(format!("{page}: no command has {option}"));
                 }
                 continue;

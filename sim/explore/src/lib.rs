@@ -51,5 +51,3 @@ pub use store::{files, repro, trace_file};
 
 #[doc(hidden)]
 pub use crate::compat::{execute, root::*};
-#[doc(hidden)]
-pub use results::comparison;

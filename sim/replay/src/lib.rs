@@ -5,6 +5,8 @@
 //! protocol, and only the terminal module interacts with the host.
 
 mod causality;
+#[doc(hidden)]
+pub mod comparison;
 mod compat;
 mod export;
 mod findings;

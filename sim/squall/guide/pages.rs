@@ -10,12 +10,15 @@
 pages! {
     "start here" {
         introduction "introduction": "install squall and choose a tutorial"
-        first_protocol "first-protocol": "a tutorial: write a protocol, find a bug in it, fix it"
-        test "test": "test a service with one command, and read what that covered"
-        services "services": "a tutorial: find and fix a double charge in a Compose project"
-        recordings "recordings": "a tutorial: click through a web application, and find a race"
-        exec "exec": "a tutorial: find and replay races in the tests that you already have"
+        test "test": "test a service, from its description or a recording to CI"
         concepts "concepts" (formerly glossary): "how squall works, and what its terms mean"
+    }
+    "tutorials" {
+        pairs "pairs": "find a lost update without assertions, and look up the experiments"
+        recordings "recordings": "click through a web application, and find a race"
+        services "services": "find and fix a double charge in a Compose project"
+        exec "exec": "find and replay races in the tests that you already have"
+        first_protocol "first-protocol": "write a protocol, find a bug in it, fix it"
     }
     "design a test" {
         running "running": "run a scenario and read the result"
@@ -24,20 +27,22 @@ pages! {
             "inject random and scripted faults"
         checks "checks" (formerly vacuity): "check consistency, liveness and latency"
     }
-    "real programs" {
-        compose "compose": "change the settings and faults of a Compose project"
-        recovery "recovery": "check that a service recovers, without test code"
+    "services" {
         api "api": "send traffic from OpenAPI, .proto files or a recording, with a login"
-        pairs "pairs": "the experiments that find races and partial writes, without assertions"
-        rollouts "rollouts": "test a deployment and its rollback under traffic"
-        programs "programs": "test a program without containers; add load and final checks"
-        verdicts "verdicts": "what fails a run, and how to add assertions"
+        findings "findings": "read a race, reproduce it without squall, and report it"
         operations "operations": "check the results of an HTTP API"
-        workloads "workloads": "write a client for any other API"
-        external_services "external-services": "mock an external API, with TLS"
+        recovery "recovery": "check that a service recovers, without test code"
+        rollouts "rollouts": "test a deployment and its rollback under traffic"
+        compose "compose": "change the settings and faults of a Compose project"
         images "images": "container images, their users and their volumes"
+        external_services "external-services": "mock an external API, with TLS"
+    }
+    "programs" {
+        programs "programs" (formerly tokio):
+            "test a program without containers; add load and final checks"
+        verdicts "verdicts": "what fails a run, and how to add assertions"
+        workloads "workloads": "write a client for any other API"
         threads "threads": "find races between threads, and run threads that spin"
-        tokio "tokio": "test an unmodified tokio program"
     }
     "Rust protocols" {
         protocols "protocols" (formerly determinism): "timers, clients, settings and determinism"
@@ -59,8 +64,7 @@ pages! {
         exhaustive "exhaustive" (formerly crash_states): "try every fault, or every power loss"
         code_coverage "code-coverage": "find the error handling that no run reached"
         speed "speed": "the cost of a run of real programs, and how to lower it"
-        ci "ci": "tests, nightly sweeps and several machines"
-        containers "containers": "run squall in Docker, podman or Kubernetes"
+        ci "ci" (formerly containers): "nightly sweeps, several machines, and containers"
     }
     "other systems" {
         bugs_found "bugs-found": "what squall has found in etcd, NATS and other systems"

@@ -27,12 +27,12 @@ use squall_engine::sim::{
 };
 use squall_engine::subject::Subject;
 use squall_explore::bound_chart::format_bound_chart;
-use squall_explore::comparison::{format_differences, format_steps};
 use squall_explore::repro::Origin;
 use squall_explore::shrink::SettingChange;
 use squall_explore::story::{self, Story};
 use squall_explore::text::{to_single_line, truncate_middle};
 use squall_explore::{FinishedRun, ObservationTotals, RunVerdict, advice};
+use squall_replay::comparison::{format_differences, format_steps};
 use std::collections::BTreeMap;
 
 /// Explains the marks of a failure excerpt.

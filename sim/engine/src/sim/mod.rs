@@ -50,7 +50,7 @@ pub use send_log::SentMessage;
 pub use stats::{BoundKey, BoundSeries, CrashLosses, Crossing, MeasureKind, SeriesPoint};
 pub use stats::{
     Comparison, EndedProcess, ErrorCounts, Observations, ObservedFailure, Outage, RepeatedLine,
-    RouteAvailability, RouteStats, StuckLink, UnresolvedName,
+    RouteAvailability, RouteStats, StepDetail, StuckLink, UnresolvedName,
 };
 pub use stats::{
     DerivedValue, KindStats, MeasureSeries, MeasureStats, PhaseStats, PhaseValue, SampleSummary,

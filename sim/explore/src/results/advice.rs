@@ -15,7 +15,7 @@ const NO_TOKIO_RUNTIME: &str = "must be called from the context of a Tokio";
 const TOKIO_ADVICE: &str = "\
     tokio's tasks, timers and sockets need its runtime, which does not follow simulated time. Use \
     `spawn`, `sleep` and `timeout` of `squall::runtime`, or test the binary as a real program: \
-    `squall help guide tokio`";
+    `squall help guide programs#tokio`";
 
 /// Returns advice if the run ended in a panic whose cause is known.
 #[must_use]

@@ -10,8 +10,6 @@ pub(crate) mod bounded;
 #[doc(hidden)]
 pub mod captured_values;
 pub mod causal_history;
-#[doc(hidden)]
-pub mod comparison;
 pub mod coverage;
 pub(crate) mod crash_coverage;
 pub mod fingerprint;

@@ -21,7 +21,7 @@ pub use crashes::CrashLosses;
 pub(crate) use ledger::StatsAggregator;
 pub use observations::{
     Comparison, EndedProcess, Observations, ObservedFailure, Outage, RepeatedLine,
-    RouteAvailability, RouteStats, StuckLink, UnresolvedName,
+    RouteAvailability, RouteStats, StepDetail, StuckLink, UnresolvedName,
 };
 pub use phases::{PhaseStats, PhaseValue};
 pub use time_series::{MeasureSeries, SampleSummary, TimeSeries};

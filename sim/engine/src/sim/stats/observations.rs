@@ -64,6 +64,9 @@ pub struct Comparison {
     pub requests: Vec<String>,
     /// What the requests did, in order. Each step has the index of its request, if that is known.
     pub steps: Vec<(Option<usize>, String)>,
+    /// One entry for each of `steps`, if the experiment has failed or warned.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<StepDetail>,
     /// The names of the two sides.
     pub sides: [String; 2],
     /// Each field that differs, with its value on each side.
@@ -84,6 +87,23 @@ pub struct Comparison {
     /// What the search needs to know about a request that was sent alone.
     #[serde(skip_serializing_if = "serde_json::Value::is_null")]
     pub survey: serde_json::Value,
+}
+
+/// What explains a step of a [`Comparison`].
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct StepDetail {
+    /// The whole statement or request, unless the step's own text has all of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub whole: Option<String>,
+    /// The line of the program's own code that made the call, and then the lines of its callers.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lines: Vec<String>,
+    /// Whether the message of the failure names this step as a part of the race.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub collides: bool,
 }
 
 /// A service that no longer uses another after the faults, although it does without them.

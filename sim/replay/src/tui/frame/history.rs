@@ -5,11 +5,11 @@
 
 use super::RenderContext;
 use super::canvas::{Row, TextStyle, plain_span};
+use crate::comparison::{format_differences, format_steps};
 use crate::recording::Recording;
 use squall_engine::ids::EventId;
 use squall_engine::sim::Comparison;
 use squall_engine::trace::OperationRecord;
-use squall_explore::comparison::{format_differences, format_steps};
 use squall_explore::text::{truncate_end, wrap_words};
 
 /// Renders the operations near the cursor that access the same key as the current or violating

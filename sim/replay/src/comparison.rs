@@ -1,7 +1,7 @@
 //! Formats a [`Comparison`] as columns of text, for the command line and the terminal UI.
 
-use crate::text::{to_single_line, truncate_end};
 use squall_engine::sim::Comparison;
+use squall_explore::text::{to_single_line, truncate_end};
 
 fn format_cells(cells: &[&str], width: usize) -> String {
     let width = ((width + 3) / cells.len().max(1)).saturating_sub(3);
