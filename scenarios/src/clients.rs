@@ -12,6 +12,7 @@ clients! {
     "cassandra.py"
     "consul.py"
     "eureka.py"
+    "gift_cards.py"
     "kafka.py"
     "postgres.py"
     "postgres_2pc.py"

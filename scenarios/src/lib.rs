@@ -226,6 +226,7 @@ scenarios! {
     "programs/etcd-lock"
     "programs/eureka-no-self-preservation"
     "programs/eureka-self-preservation"
+    "programs/gift-cards"
     "programs/haproxy"
     "programs/kafka-acks-all"
     "programs/kafka-acks-one"

@@ -20,8 +20,8 @@ mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
 use operations::{
-    api, background, comparisons, descriptions, learned, observations, recordings, released,
-    test_command, verdicts,
+    api, background, comparisons, descriptions, findings, learned, observations, recordings,
+    released, test_command, verdicts,
 };
 use std::process::{Command, ExitCode};
 
@@ -54,7 +54,10 @@ fn server_trials(skip: bool) -> impl IntoIterator<Item = Trial> {
 /// Returns the tests that need Go. They are ignored unless it is installed.
 fn go_trials(skip: bool) -> impl IntoIterator<Item = Trial> {
     let skip = skip || Command::new("go").arg("version").output().is_err();
-    let trials = trials![background::stall_at_a_lock_shows_a_race_in_memory,];
+    let trials = trials![
+        background::stall_at_a_lock_shows_a_race_in_memory,
+        findings::races_at_the_same_lines_of_go_are_shown_together,
+    ];
     trials.map(|trial| trial.with_ignored_flag(skip))
 }
 
@@ -134,6 +137,8 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         verdicts::read_backs_wait_for_late_resources_and_rate_limits,
         verdicts::rollout_is_blamed_only_for_what_its_controls_do_not_show,
         verdicts::captured_values_stay_out_of_reports_and_exports,
+        findings::exported_script_shows_the_race_until_it_is_fixed,
+        findings::race_in_c_has_the_lines_of_its_debug_information,
         test_command::test_repeats_its_findings_and_has_a_baseline,
         test_command::warning_of_a_shard_has_a_repro_after_the_merge,
         test_command::test_without_a_successful_write_is_vacuous,

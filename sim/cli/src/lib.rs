@@ -105,7 +105,9 @@ fn dispatch(
         Command::Shrink(options) => commands::shrink::shrink(catalogue, options, console),
         Command::Explain(options) => commands::explain::explain(catalogue, options, console),
         Command::Verify(options) => commands::verify::verify(catalogue, options, console),
-        Command::Sweep(options) => commands::sweep::sweep(catalogue, options, console),
+        Command::Sweep(options) | Command::Pairs(options) => {
+            commands::sweep::sweep(catalogue, options, console)
+        }
         Command::Test(options) => commands::sweep::test(catalogue, options, console),
         Command::Merge(options) => commands::sweep::merge(catalogue, options, console),
         Command::Replay(options) => commands::replay::replay(catalogue, options, console),

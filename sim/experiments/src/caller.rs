@@ -4,6 +4,7 @@
 use crate::operations::{CHOICES_MAX, count_choices, has_key, list_targets};
 use crate::trial::{Key, TOO_MANY_REQUESTS};
 use crate::{Call, CallRecord, Class, Client, NO_SESSION, Reply};
+use serde_json::Value;
 use squall_config::programs::{Argument, Config, Declaration, plain_text};
 use squall_engine::ids::Time;
 use squall_engine::units::Span;
@@ -34,6 +35,23 @@ fn count_earlier_texts(declaration: &Declaration, index: usize) -> u64 {
     declaration.args.values().take(index).filter(is_rival).count() as u64
 }
 
+fn describe_missing(argument: &Argument) -> String {
+    let (source, pointer) = argument.source().unwrap_or_default();
+    format!("there is no result `{source}{pointer}`")
+}
+
+/// Where the value of an argument comes from.
+pub(crate) enum Origin {
+    Constant(Value),
+    /// The number for [`Client::draw`].
+    Drawn(u64),
+    /// The index of an earlier call, and a pointer into it.
+    Result {
+        record: usize,
+        pointer: String,
+    },
+}
+
 pub(crate) struct Caller<'a, S: ?Sized> {
     pub(crate) system: &'a mut S,
     pub(crate) config: &'a Config,
@@ -51,19 +69,6 @@ pub(crate) struct Caller<'a, S: ?Sized> {
 }
 
 impl<'a, S: Client + ?Sized> Caller<'a, S> {
-    pub(crate) fn new(system: &'a mut S, config: &'a Config) -> Caller<'a, S> {
-        Caller {
-            system,
-            config,
-            records: Vec::new(),
-            keys: 1,
-            retries: 0,
-            renews_sessions: config.session.is_some(),
-            is_revised: true,
-            arguments: BTreeSet::new(),
-        }
-    }
-
     pub(crate) fn wait(&mut self, span: Span) {
         self.wait_while(span, &|_| true);
     }
@@ -145,44 +150,85 @@ impl<'a, S: Client + ?Sized> Caller<'a, S> {
         self.records.push(CallRecord { call, reply: reply.clone(), label });
     }
 
+    /// Adds the arguments that `call` lacks. Returns an error if a result is missing.
+    pub(crate) fn fill(&self, mut call: Call, choice: usize) -> Result<Call, String> {
+        for (name, origin) in self.resolve(&call, choice)? {
+            let argument = &call.declaration(self.config).args[&name];
+            let value = match origin {
+                Origin::Constant(value) => value,
+                Origin::Drawn(number) => self.system.draw(argument, number),
+                Origin::Result { record, pointer } => {
+                    let CallRecord { call: parent, reply, .. } = &self.records[record];
+                    let value = reply.select(&pointer).ok_or_else(|| describe_missing(argument))?;
+                    call.ancestors.push(record);
+                    call.ancestors.extend(&parent.ancestors);
+                    value
+                }
+            };
+            call.args.insert(name, value);
+        }
+        Ok(call)
+    }
+
+    /// Returns a call of the operation for each resource, key and choice that it can address.
+    pub(crate) fn list_calls(&self, name: &str) -> Vec<(Key, Call)> {
+        let fill = |(key, draft, choice)| Some((key, self.fill(draft, choice).ok()?));
+        self.list_drafts(name).into_iter().filter_map(fill).collect()
+    }
+}
+
+/// The methods that send nothing.
+impl<'a, S: ?Sized> Caller<'a, S> {
+    pub(crate) fn new(system: &'a mut S, config: &'a Config) -> Caller<'a, S> {
+        Caller {
+            system,
+            config,
+            records: Vec::new(),
+            keys: 1,
+            retries: 0,
+            renews_sessions: config.session.is_some(),
+            is_revised: true,
+            arguments: BTreeSet::new(),
+        }
+    }
+
     pub(crate) fn new_call(&self, operation: &str, number: u64) -> Call {
         let (operation, key) = (operation.to_string(), self.keys - 1);
         Call { operation, session: SESSION, key, number, ..Call::default() }
     }
 
-    /// Adds the arguments that `call` lacks. Results come from its ancestors, and otherwise from
-    /// the first calls with its key. Returns an error if a result is missing.
-    pub(crate) fn fill(&self, draft: Call, choice: usize) -> Result<Call, String> {
-        let (declaration, mut call) = (draft.declaration(self.config), draft.clone());
+    /// Returns where each argument that `draft` lacks comes from. Results come from its ancestors,
+    /// and otherwise from the first calls with its key.
+    pub(crate) fn resolve(
+        &self,
+        draft: &Call,
+        choice: usize,
+    ) -> Result<Vec<(String, Origin)>, String> {
+        let (declaration, mut origins) = (draft.declaration(self.config), Vec::new());
         for (index, (name, argument)) in declaration.args.iter().enumerate() {
-            let value = match argument {
+            let origin = match argument {
                 _ if draft.args.contains_key(name) => continue,
-                Argument::Key => self.system.draw(argument, draft.key.into()),
-                Argument::Choice(values) => values[choice.min(values.len() - 1)].clone(),
-                Argument::Unique => {
-                    self.system.draw(argument, draft.number + index as u64 * UNIQUE_STEP)
+                Argument::Key => Origin::Drawn(draft.key.into()),
+                Argument::Choice(values) => {
+                    Origin::Constant(values[choice.min(values.len() - 1)].clone())
                 }
-                Argument::Result(text) => {
+                Argument::Unique => Origin::Drawn(draft.number + index as u64 * UNIQUE_STEP),
+                Argument::Result(_) => {
                     let (source, pointer) = argument.source().unwrap_or_default();
-                    let instance = declaration.instance_of(name);
-                    let missing = || format!("there is no result `{text}`");
-                    let found = self.find(source, instance, &draft).ok_or_else(missing)?;
-                    let CallRecord { call: parent, reply, .. } = &self.records[found];
-                    call.ancestors.push(found);
-                    call.ancestors.extend(&parent.ancestors);
-                    reply.select(pointer).ok_or_else(missing)?
+                    let record = self.find(source, declaration.instance_of(name), draft);
+                    let record = record.ok_or_else(|| describe_missing(argument))?;
+                    Origin::Result { record, pointer: pointer.to_string() }
                 }
-                Argument::Text(_) if self.is_revised => {
-                    let offset = count_earlier_texts(declaration, index) * UNIQUE_STEP;
-                    self.system.draw(argument, draft.number + offset)
-                }
+                Argument::Text(_) if self.is_revised => Origin::Drawn(
+                    draft.number + count_earlier_texts(declaration, index) * UNIQUE_STEP,
+                ),
                 Argument::Range(_) | Argument::Size(_) | Argument::Text(_) => {
-                    self.system.draw(argument, draft.number)
+                    Origin::Drawn(draft.number)
                 }
             };
-            call.args.insert(name.clone(), value);
+            origins.push((name.clone(), origin));
         }
-        Ok(call)
+        Ok(origins)
     }
 
     /// Returns the index of the record from which `user` takes a result of the operation `source`.
@@ -200,8 +246,8 @@ impl<'a, S: Client + ?Sized> Caller<'a, S> {
             .or_else(|| all.filter(|index| self.records[*index].call.key == user.key).nth(instance))
     }
 
-    /// Returns a call of the operation for each resource, key and choice that it can address.
-    pub(crate) fn list_calls(&self, name: &str) -> Vec<(Key, Call)> {
+    /// Like [`Caller::list_calls`], but each call lacks its arguments, and comes with its choice.
+    pub(crate) fn list_drafts(&self, name: &str) -> Vec<(Key, Call, usize)> {
         let operation = &self.config.operations[name];
         let (choices, mut calls) = (count_choices(operation).min(CHOICES_MAX), Vec::new());
         for (resource, draft) in self.list_resources(name) {
@@ -211,7 +257,7 @@ impl<'a, S: Client + ?Sized> Caller<'a, S> {
                 let call = Call { key: draft.key + (choice / choices) as u32, ..draft.clone() };
                 let (operation, resource) = (name.to_string(), resource.clone());
                 let key = Key { is_final: false, operation, resource, choice };
-                calls.extend(self.fill(call, choice % choices).ok().map(|call| (key, call)));
+                calls.push((key, call, choice % choices));
             }
         }
         calls

@@ -26,6 +26,8 @@ pub(crate) struct Difference {
     pub(crate) actual: String,
     pub(crate) expected: String,
     pub(crate) change: Change,
+    /// Whether a resource, an item or a row exists that the sequential run lacks.
+    pub(crate) is_extra: bool,
     /// The read or the row that shows the difference. Empty for the status of an experiment's own
     /// request.
     pub(crate) read: String,
@@ -35,7 +37,15 @@ pub(crate) struct Difference {
 impl Difference {
     pub(crate) fn new(field: &str, actual: String, expected: String) -> Difference {
         let (field, change) = (field.to_string(), Change::Value);
-        Difference { field, actual, expected, change, read: String::new(), event: None }
+        Difference {
+            field,
+            actual,
+            expected,
+            change,
+            is_extra: false,
+            read: String::new(),
+            event: None,
+        }
     }
 
     pub(crate) fn of_counts(field: &str, actual: usize, expected: usize) -> Difference {
@@ -117,7 +127,9 @@ fn compare_replies(
         let is_empty = actual.value().is_null() && actual.status >= 400
             || actual.value().as_array().is_some_and(Vec::is_empty);
         return if actual.is_success() && !is_empty {
-            vec![Difference::new(field, actual.describe_status(), "no such resource".into())]
+            let difference =
+                Difference::new(field, actual.describe_status(), "no such resource".into());
+            vec![Difference { is_extra: true, ..difference }]
         } else {
             Vec::new()
         };
@@ -130,7 +142,8 @@ fn compare_replies(
         };
         let difference =
             Difference::new(field, actual.describe_status(), expected.describe_status());
-        return vec![Difference { change, ..difference }];
+        let is_extra = actual.is_success() && expected.class == Class::Rejected;
+        return vec![Difference { change, is_extra, ..difference }];
     }
     let values = [actual.value(), expected.value()];
     let [own, other] = values.map(|it| masks.normalize(field, it));
@@ -183,8 +196,11 @@ pub(crate) fn compare_values(
                 }
                 _ => Change::Value,
             };
+            let lengths =
+                [actual, expected].map(|side| side.and_then(Value::as_array).map(Vec::len));
             all.push(Difference {
                 change,
+                is_extra: matches!(lengths, [Some(own), Some(other)] if own > other),
                 ..Difference::new(field, describe(actual), describe(expected))
             });
         }

@@ -48,6 +48,9 @@ pub struct Experiment {
     /// In a repro, how the experiment has failed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) failure: Option<RecordedFailure>,
+    /// Whether the run ends after the requests, and finds the source lines of their steps.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub locates: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -176,6 +179,7 @@ impl Experiment {
             revision: REVISION,
             volatile: Vec::new(),
             failure: None,
+            locates: false,
         }
     }
 

@@ -10,9 +10,8 @@ use crate::recorded_failure::RecordedFailure;
 use crate::references::{Variation, run_control};
 use crate::rows::RowJudge;
 use crate::trial::ACCEPTED;
-use crate::verdict::{describe, describe_order, list_steps};
 use crate::{Class, Experiment, Failure, Masks, Reason, Reply, Runner, Trial, Verdict};
-use crate::{background, hangs, pages, survey};
+use crate::{background, hangs, pages, steps, survey};
 use squall_config::programs::Config;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Waiver;
@@ -34,7 +33,7 @@ pub fn judge(plan: &Plan, trial: &Trial, run: Runner<'_>) -> Result<Verdict, Pla
     let Some((experiment, config)) = Experiment::of_plan(plan).zip(Config::of_plan(plan)) else {
         return Ok(replicas);
     };
-    let mut verdict = Verdict { comparison: list_steps(trial), ..Verdict::default() };
+    let mut verdict = Verdict { comparison: steps::list(trial), ..Verdict::default() };
     if replicas.failure.is_some() {
         replicas.comparison.requests = verdict.comparison.requests;
         replicas.comparison.steps = verdict.comparison.steps;
@@ -51,7 +50,7 @@ pub fn judge(plan: &Plan, trial: &Trial, run: Runner<'_>) -> Result<Verdict, Pla
     let mut trial = trial.clone();
     background::remove_polls(&judge, &mut trial.steps)?;
     let trial = &trial;
-    verdict.comparison.steps = list_steps(trial).steps;
+    steps::store(&trial.steps, None, &mut verdict.comparison);
     verdict.comparison.operations = experiment.name();
     match experiment.schedule.role() {
         Role::Survey => survey::evaluate(&mut judge, trial, &mut verdict)?,
@@ -67,6 +66,10 @@ pub fn judge(plan: &Plan, trial: &Trial, run: Runner<'_>) -> Result<Verdict, Pla
     }
     if let Some(recorded) = &experiment.failure {
         recorded.review(&judge, trial, &mut verdict);
+    }
+    if verdict.failure.is_some() && verdict.comparison.details.is_empty() && !trial.steps.is_empty()
+    {
+        steps::store(&judge.locate(trial)?.steps, Some(&[]), &mut verdict.comparison);
     }
     if let Some(Failure { cause, .. }) = &mut verdict.failure
         && experiment.is_revised()
@@ -342,29 +345,6 @@ impl Judge<'_> {
             self.report(kind, trial, Reason::Warning(Waiver::RowsDiffer), &nearest, verdict)?;
         }
         verdict.masked = rows.list_masks();
-        Ok(())
-    }
-
-    /// Fails the verdict of a trial that differs from `nearest`.
-    fn report(
-        &self,
-        kind: &dyn Kind,
-        trial: &Trial,
-        reason: Reason,
-        nearest: &Nearest,
-        verdict: &mut Verdict,
-    ) -> Result<(), PlanError> {
-        let excused = kind.list_excused(self, trial, &nearest.reference)?;
-        RecordedFailure::new(reason, excused).with_field(self, nearest).store_in(verdict);
-        let Nearest { order, differences, remark, .. } = nearest;
-        let mut sentence = describe(trial, order, &differences[0]);
-        for text in kind.describe(&self.experiment, trial).iter().chain(remark) {
-            sentence += &format!(" {text}");
-        }
-        verdict.comparison.sides = ["this run".to_string(), describe_order(order)];
-        let failure = verdict.fail(reason, sentence, differences);
-        failure.witnesses.extend(trial.replies.values().filter_map(|reply| reply.event));
-        failure.witnesses.sort();
         Ok(())
     }
 

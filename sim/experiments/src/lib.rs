@@ -10,6 +10,7 @@
 
 mod background;
 mod caller;
+mod collisions;
 mod conflicts;
 mod control_plans;
 #[cfg(feature = "api")]
@@ -20,6 +21,7 @@ mod hangs;
 mod history;
 mod judge;
 mod kinds;
+mod locating;
 mod lost_setup;
 mod masks;
 mod operations;
@@ -27,10 +29,12 @@ mod pages;
 mod pairing;
 mod planning;
 mod queue;
+pub mod recipe;
 mod recorded_failure;
 mod recovery;
 mod references;
 mod replicas;
+mod reporting;
 mod requests;
 mod resource;
 mod rows;
@@ -39,6 +43,7 @@ mod script;
 mod search;
 mod shapes;
 mod sql;
+mod steps;
 mod summary;
 mod survey;
 mod system;
@@ -62,7 +67,9 @@ pub use replicas::learn_replica_fields;
 pub use script::{Task, run_script};
 pub use search::{Lack, Next, Search, Selection, Ticket};
 pub use summary::{Count, Covered, CoveredOperation, Summary};
-pub use system::{Action, Call, CallRecord, Client, GoServer, NO_SESSION, Step, System, Watch};
+pub use system::{
+    Action, Call, CallRecord, Client, FileUse, GoServer, NO_SESSION, Step, System, Watch,
+};
 pub use tables::{Row, Table, Tables};
 pub use trial::{Class, Reply, Trial};
 pub use variants::vary;

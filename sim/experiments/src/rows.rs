@@ -142,10 +142,11 @@ impl TableJudge {
         let show =
             |row: &Row| format!("the row {}", shorten(&Value::from(row.clone()).to_string()));
         let absent = || "no such row".to_string();
-        let extra = extra.iter().map(|(row, _)| (show(row), absent()));
-        let missing = missing.iter().map(|(row, _)| ("a row fewer".to_string(), show(row)));
-        let whole = extra.chain(missing).map(|(actual, expected)| self.of_table(actual, expected));
-        let mut all = Vec::from_iter(whole.chain(changed));
+        let extra = extra
+            .iter()
+            .map(|(row, _)| Difference { is_extra: true, ..self.of_table(show(row), absent()) });
+        let missing = missing.iter().map(|(row, _)| self.of_table("a row fewer".into(), show(row)));
+        let mut all = Vec::from_iter(extra.chain(missing).chain(changed));
         if all.is_empty() {
             all = self.compare_distinct(own, other);
         }
@@ -240,6 +241,22 @@ impl RowJudge {
             self.samples.push(Sample { relation, one: plain.tables.clone(), other: own });
         }
         Ok(())
+    }
+
+    /// Lists how the trial's rows differ from those of one reference, with the masks of all.
+    pub(crate) fn list_differences(
+        &mut self,
+        judge: &Judge<'_>,
+        kind: &dyn Kind,
+        trial: &Trial,
+        nearest: &Trial,
+    ) -> Result<Vec<Difference>, PlanError> {
+        for (order, variation) in judge.list_references(kind, trial) {
+            if let Some(reference) = judge.reference(&order, &variation)? {
+                self.add_sample(judge, (&order, &variation), &reference)?;
+            }
+        }
+        Ok(self.compare(&judge.config.compare.ignore, &trial.tables, &nearest.tables))
     }
 
     /// Returns the nearest reference if the trial's rows equal those of none.

@@ -24,10 +24,10 @@ const RETRIES: u32 = 3;
 /// Bounds the wait for a node to be ready. The node's own limit normally ends the run first.
 const START_MAX: Span = Span::secs(600);
 /// The numbers from which the unique values of the requests and of a repetition begin.
-const REQUEST_NUMBERS: u64 = 500;
+pub(crate) const REQUEST_NUMBERS: u64 = 500;
 pub(crate) const REPETITION_NUMBERS: u64 = 1_000;
 /// The [`Request::values`] of the write that is repeated at the end. No other request has them.
-const REPEATED_VALUES: u8 = 2;
+pub(crate) const REPEATED_VALUES: u8 = 2;
 
 /// What a run does after its workload.
 pub struct Task {
@@ -249,7 +249,9 @@ impl Script<'_, '_> {
             let label = format!("request {}", self.first_number() + u64::from(call.client));
             self.record_request(call, reply, label, trial);
         }
-        if matches!(schedule, Schedule::Reference(Variation::Unfinished(_))) {
+        if self.experiment.locates {
+            return Ok(());
+        } else if matches!(schedule, Schedule::Reference(Variation::Unfinished(_))) {
             self.read(&mut trial.state, false);
             return Ok(());
         }

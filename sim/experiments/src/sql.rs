@@ -156,6 +156,14 @@ pub(crate) fn find_tables(statement: &str) -> Usage {
     usage
 }
 
+/// Returns true if a statement has the name `column` before its condition.
+pub(crate) fn assigns(statement: &str, column: &str) -> bool {
+    let is_condition = |token: &Token| matches!(token, Token::Word(word) if word == "where");
+    let column = column.to_lowercase();
+    let mut tokens = tokenize(statement).into_iter().take_while(|token| !is_condition(token));
+    tokens.any(|token| matches!(token, Token::Word(name) | Token::Quoted(name) if name == column))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

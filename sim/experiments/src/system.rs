@@ -150,4 +150,19 @@ pub struct Step {
     pub response: Option<crate::traffic::Response>,
     /// Whether the step is a send on a connection that uses TLS.
     pub is_encrypted: bool,
+    /// The fields from here on are set only if the experiment [locates](crate::Experiment::locates).
+    pub file: Option<FileUse>,
+    /// The innermost frames of the project's own code that have caused the step.
+    pub lines: Vec<String>,
+    /// Orders the steps by when they took effect, which for a call is at its response.
+    pub order: Option<u32>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct FileUse {
+    /// The name of the file. SQLite's log and journal have that of their database.
+    pub name: String,
+    pub writes: bool,
+    /// Whether the operation takes a shared lock, with which SQLite begins a transaction.
+    pub is_lock: bool,
 }

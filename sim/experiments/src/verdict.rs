@@ -1,14 +1,12 @@
 //! The result of a comparison, and its wording.
 
-use crate::differences::Difference;
-use crate::{Point, Step, Trial, rows};
+use crate::differences::{Change, Difference};
+use crate::{Reply, Trial, rows};
 use squall_engine::ids::EventId;
 use squall_engine::scenario::Waiver;
 use squall_engine::sim::Comparison;
 
-const DIFFERENCES_MAX: usize = 12;
-/// How many of the last steps a verdict lists.
-const STEPS_MAX: usize = 80;
+pub(crate) const DIFFERENCES_MAX: usize = 12;
 
 #[derive(Clone, Debug, Default)]
 pub struct Verdict {
@@ -87,19 +85,6 @@ impl Difference {
     }
 }
 
-impl Step {
-    fn describe(&self) -> String {
-        match self.point {
-            Some(Point::Call(_)) if self.is_background => {
-                format!("from {} to {}: {}", self.caller, self.node, self.text)
-            }
-            Some(Point::Call(_)) => format!("to {}: {}", self.node, self.text),
-            Some(Point::File { .. }) => format!("on {}: {}", self.node, self.text),
-            _ => self.text.clone(),
-        }
-    }
-}
-
 /// Returns the letter by which messages refer to a client's request.
 pub(crate) fn letter(client: u32) -> &'static str {
     if client == 0 { "A" } else { "B" }
@@ -113,27 +98,6 @@ pub(crate) fn describe_order(order: &[u32]) -> String {
     }
 }
 
-pub(crate) fn list_steps(trial: &Trial) -> Comparison {
-    let requests =
-        trial.replies.iter().map(|(client, own)| format!("{}: {}", letter(*client), own.request));
-    let to_row = |step: &Step| (step.client.map(|client| client as usize), step.describe());
-    let mut steps = Vec::from_iter(trial.steps.iter().map(to_row));
-    steps.dedup_by(|step, previous| step == previous && matches!(step, (Some(_), _)));
-    steps.drain(..steps.len().saturating_sub(STEPS_MAX));
-    let mut notes = trial.tables.problems.clone();
-    if !trial.tables.by_name.is_empty() {
-        notes.push("the rows of the databases are compared too".to_string());
-    }
-    for Step { caller, node, .. } in trial.steps.iter().filter(|step| step.is_encrypted) {
-        let note = format!(
-            "the calls from {caller} to {node} are encrypted, so their holds are not ordered by \
-             conflicts, their background work gets no faults, and no call gets a 503"
-        );
-        notes.extend((!notes.contains(&note)).then_some(note));
-    }
-    Comparison { requests: requests.collect(), steps, notes, ..Comparison::default() }
-}
-
 pub(crate) fn describe_replies(trial: &Trial) -> String {
     let replies = trial.replies.iter().map(|(client, reply)| {
         format!("{} (`{}`) got {}", letter(*client), reply.request, reply.describe_status())
@@ -141,12 +105,35 @@ pub(crate) fn describe_replies(trial: &Trial) -> String {
     Vec::from_iter(replies).join(" and ")
 }
 
-/// Describes a trial's requests, and its first difference from the sequential run `order`.
-pub(crate) fn describe(trial: &Trial, order: &[u32], first: &Difference) -> String {
-    let mut text = describe_replies(trial);
-    if !first.is_status() {
-        text += &format!(", and then {}", first.describe());
+/// Returns the kind of harm that a difference shows, if the responses alone tell that.
+fn name_harm(trial: &Trial, difference: &Difference) -> Option<&'static str> {
+    let is_deletion = |reply: &Reply| reply.is_success() && reply.request.starts_with("DELETE ");
+    if difference.is_status() {
+        let have_succeeded = trial.replies.values().filter(|reply| reply.is_success()).count() == 2;
+        return have_succeeded.then_some("Both requests succeeded, although in sequence one fails");
     }
-    let order = describe_order(order);
-    format!("{text}. The nearest sequential run, {order}, has {}.", first.expected)
+    match difference.change {
+        Change::Missing => Some("Data is missing"),
+        Change::Error => Some("A read fails"),
+        Change::Value if difference.is_extra && trial.replies.values().any(is_deletion) => {
+            Some("Data has outlived a deletion")
+        }
+        Change::Value => None,
+    }
+}
+
+pub(crate) fn capitalize(text: &str) -> String {
+    let mut characters = text.chars();
+    characters.next().into_iter().flat_map(char::to_uppercase).chain(characters).collect()
+}
+
+/// Describes the first difference of a trial from the sequential run `order`.
+pub(crate) fn describe_harm(trial: &Trial, order: &[u32], first: &Difference) -> String {
+    let actual = if first.is_status() { describe_replies(trial) } else { first.describe() };
+    let (order, expected) = (describe_order(order), &first.expected);
+    let text = format!("{actual}, but the nearest sequential run, {order}, has {expected}.");
+    match name_harm(trial, first) {
+        Some(harm) => format!("{harm}: {text}"),
+        None => capitalize(&text),
+    }
 }

@@ -8,6 +8,8 @@ use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::PathBuf;
 
+#[doc(hidden)]
+pub use crate::call_site::{CallSite, CallTarget, Caller, FileAccess};
 pub use crate::coverage_report::{CoverageReport, CoveredBlock, CoveredFile};
 pub use crate::disk::{CrashStates, FilesystemModel, Losses, Survival, UnsyncedWrite};
 pub use crate::dump_report::{
@@ -187,6 +189,9 @@ pub struct Request {
     pub stops_before_changes: bool,
     /// If set, threads stall at rare sites during this request.
     pub rare_sites: Option<RareSites>,
+    /// Whether the response has [`Response::call_sites`]. The node runs as it does without this.
+    #[doc(hidden)]
+    pub locates_calls: bool,
     /// If set, the request only lists the outcomes of a power loss, in [`Response::crash_states`].
     /// The value is the maximum number of outcomes. The node does not change.
     pub survey: Option<u32>,
@@ -806,6 +811,9 @@ pub struct Response {
     pub effective_faults: Vec<u32>,
     /// The names of the syscalls that have matched the fault [`SyscallFault::LISTING_ID`].
     pub listed_syscalls: Vec<String>,
+    /// The answer to [`Request::locates_calls`], in the order of the syscalls.
+    #[doc(hidden)]
+    pub call_sites: Vec<CallSite>,
     /// The details of the changes in `lost`, plus the unsynced writes that survived.
     pub losses: Losses,
     /// Whether the node has written to its disk. Always false if the disk cannot lose power.

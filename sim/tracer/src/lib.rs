@@ -24,6 +24,7 @@
 
 #![cfg_attr(not(can_trace), allow(dead_code, unused_imports))]
 
+mod call_site;
 mod client;
 mod coverage_report;
 mod cpus;

@@ -1,6 +1,7 @@
 //! The parts of the help that clap does not generate: the introduction, the groups of commands,
 //! and the examples.
 
+use crate::commands::sweep::SweepStrategy;
 use crate::output::formatting::wrap_words;
 
 /// What `squall` prints without arguments.
@@ -8,7 +9,7 @@ pub(super) const INTRODUCTION: &str = "\
 squall runs a distributed system under seeded faults, and replays what fails.
 
 A service: find its races, lost writes and outages
-    squall test compose.yaml --api openapi.yaml
+    squall test compose.yaml --api openapi.yaml    # or --api session.har, from your browser
 
 Your existing tests: find their races, and replay them
     go test -exec 'squall exec --for 1m' ./...
@@ -19,7 +20,10 @@ A protocol in Rust: start from a crate with a test
 `squall --help` lists all commands, and `squall help guide` has the tutorials.";
 
 const GROUPS: [(&str, &[&str]); 4] = [
-    ("Find failures", &["new", "test", "run", "exec", "sweep", "merge", "maelstrom", "check"]),
+    (
+        "Find failures",
+        &["new", "test", "run", "exec", "sweep", "pairs", "merge", "maelstrom", "check"],
+    ),
     ("Understand a failure", &["replay", "shrink", "explain", "inspect", "verify"]),
     ("Share a failure", &["pack", "report", "export"]),
     ("Look up", &["list", "describe", "schema", "man", "help"]),
@@ -40,7 +44,10 @@ pub(super) const EXAMPLES: &[&str] = &[
     "replay squall-out",
     "inspect repro.json",
     "sweep crashes.toml --for 10m",
+    "pairs compose.yaml --api openapi.yaml --for 10m",
     "report repro.json --html report.html",
+    "export repro.json --format markdown",
+    "export repro.json --format python",
     "export repro.json --format perfetto",
     "list raft",
     "describe raft/partition",
@@ -48,6 +55,43 @@ pub(super) const EXAMPLES: &[&str] = &[
     "check history.edn",
     "doctor programs/etcd",
 ];
+
+/// The flags of exhaustive searches, which experiments do not have.
+const EXHAUSTIVE_FLAGS: &str = "bound crash-points crash-states keep-duplicates node-deviations";
+/// The other flags that `-h` omits.
+const RARE_FLAGS: &str = "ascii assume break check-determinism clock-error color dump-limit grid \
+    handler-timeout isolate keys log loopback-latency max-stall mouse no-stalls once pin request \
+    rollout root shard shrink-for size stop-after strace unchecked versions write-baseline yield-at";
+
+fn hide_flags(command: clap::Command, lists: &[&str]) -> clap::Command {
+    command.mut_args(|argument| {
+        let mut names = lists.iter().flat_map(|list| list.split_whitespace());
+        let is_listed = names.any(|name| argument.get_long() == Some(name));
+        if is_listed { argument.hide(true) } else { argument }
+    })
+}
+
+/// Turns the arguments of `sweep` into those of `pairs`.
+pub(super) fn restrict_to_pairs(command: clap::Command) -> clap::Command {
+    let command =
+        command.mut_arg("strategy", |own| own.default_value("pairs").value_parser(only_pairs));
+    hide_flags(command, &[EXHAUSTIVE_FLAGS, "strategy shard grid"])
+        .after_help("`squall help guide pairs` explains the experiments.")
+}
+
+fn only_pairs(name: &str) -> Result<SweepStrategy, &'static str> {
+    if name == "pairs" {
+        Ok(SweepStrategy::Pairs)
+    } else {
+        Err("other strategies need `squall sweep`")
+    }
+}
+
+/// Returns a subcommand as `-h` shows it: with its common flags and its examples.
+pub(super) fn shorten(command: clap::Command) -> clap::Command {
+    let hint = format!("`squall {} --help` shows all flags.", command.get_name());
+    add_examples(hide_flags(command, &[EXHAUSTIVE_FLAGS, RARE_FLAGS]).after_help(hint))
+}
 
 /// Inserts a subcommand's examples at the start of its `after_help` text.
 pub(super) fn add_examples(command: clap::Command) -> clap::Command {

@@ -94,11 +94,13 @@ pub(crate) enum Command {
     Verify(VerifyArgs),
     /// Run many seeds in parallel and group the failures.
     Sweep(SweepArgs),
+    /// Run only the experiments of `test`; the same as `sweep --strategy pairs`.
+    Pairs(SweepArgs),
     /// Merge the results of a sharded sweep.
     Merge(MergeArgs),
     /// Write an HTML report of a run.
     Report(ReportArgs),
-    /// Export a run for another tool.
+    /// Export a finding as an issue or a script, or a run for another tool.
     Export(ExportArgs),
     /// List the scenarios.
     List(ListArgs),
@@ -111,6 +113,7 @@ pub(crate) enum Command {
     /// Check whether this machine can run real programs, and suggest fixes.
     Doctor(DoctorArgs),
     /// Benchmark the search strategies or the simulation kernel.
+    #[command(hide = true)]
     Bench(BenchArgs),
     /// Print the JSON schema of scenario files, for editors.
     Schema(SchemaArgs),
@@ -125,7 +128,11 @@ pub(crate) enum Command {
 
 impl Command {
     /// Converts each `--request` to a `--set`, so that repros and suggested commands include it.
+    /// Also converts `pairs` to its `sweep`.
     fn lower_requests(mut self) -> Command {
+        if let Command::Pairs(options) = self {
+            self = Command::Sweep(options);
+        }
         match &mut self {
             Command::Run(RunArgs { requests, sets, .. })
             | Command::Test(TestArgs { requests, sets, .. })
@@ -252,6 +259,10 @@ pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> ParsedArgs {
         }
     }
     match error.kind() {
+        ErrorKind::DisplayHelp if args.iter().any(|argument| argument == "-h") => {
+            let short = build_command(help::shorten).try_get_matches_from(&args).err();
+            ParsedArgs::HelpOrVersion(short.unwrap_or(error).to_string())
+        }
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
             ParsedArgs::HelpOrVersion(error.to_string())
         }
@@ -264,8 +275,13 @@ pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> ParsedArgs {
     }
 }
 
+fn build_command(add_help: fn(clap::Command) -> clap::Command) -> clap::Command {
+    let root = Cli::command().mut_subcommand("pairs", help::restrict_to_pairs);
+    help::group_commands(root.mut_subcommands(add_help))
+}
+
 pub(crate) fn clap_command() -> clap::Command {
-    help::group_commands(Cli::command().mut_subcommands(help::add_examples))
+    build_command(help::add_examples)
 }
 
 /// A subcommand name, an argument id, and the values to offer as completions for that argument.
@@ -320,6 +336,13 @@ mod tests {
             assert!(matches!(parsed, ParsedArgs::Command(..)), "{line}");
             assert!(help_text(&format!("{line} --help")).contains(&line), "{line}");
         }
+    }
+
+    #[test]
+    fn short_help_has_only_common_flags() {
+        let [short, long] = ["-h", "--help"].map(|flag| help_text(&format!("squall sweep {flag}")));
+        assert!(short.contains("--strategy") && !short.contains("--crash-points"), "{short}");
+        assert!(long.contains("--crash-points"), "{long}");
     }
 
     #[test]

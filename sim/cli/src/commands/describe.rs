@@ -41,6 +41,31 @@ pub(crate) struct DescribeArgs {
 /// The topics that `describe` accepts in addition to scenario, protocol and model names.
 const TOPICS: [&str; 5] = ["faults", "checks", "warnings", "models", "format"];
 
+/// The codes of warnings by what they concern. The last topic has all others.
+const WARNING_TOPICS: [(&str, &str); 4] = [
+    (
+        "any scenario",
+        "unused-faults failing-operations idle-clients ambiguous-role overlapping-groups \
+         unconfirmed-writes",
+    ),
+    ("Rust protocols", "stopped-serving stream-overflow slot-as-file"),
+    (
+        "APIs",
+        "volatile-writes partial-effect rejected-effect remaining-experiments failing-writes \
+         nothing-read-back sequential-error rows-differ concurrent-error missing-calls slow-recovery",
+    ),
+    ("real programs", ""),
+];
+
+/// The keys of `limits` that tune the scheduling of threads. `stall_sync` is enough for most users.
+const ADVANCED_LIMITS: &str =
+    "max_stall preempt preempt_at stall stall_even stall_rare step_time yield_at";
+
+fn is_advanced(key: &KeyDoc) -> bool {
+    let name = key.name.strip_prefix("programs.KIND.limits.");
+    ADVANCED_LIMITS.split(' ').any(|own| name == Some(own))
+}
+
 pub(crate) fn describe(
     catalogue: &Catalogue,
     options: &DescribeArgs,
@@ -191,10 +216,13 @@ impl ManualPage {
         }
         self.add_name_list("node kinds", &info.kinds);
         self.add_name_list("roles", &info.roles);
-        let config = subject.config_keys();
-        if !config.keys.is_empty() {
-            self.add_section("[config]");
-            config.keys.iter().for_each(|key| self.add_key(key));
+        let (advanced, common): (Vec<_>, _) =
+            subject.config_keys().keys.into_iter().partition(is_advanced);
+        for (title, keys) in [("[config]", common), ("[config], advanced", advanced)] {
+            if !keys.is_empty() {
+                self.add_section(title);
+                keys.iter().for_each(|key| self.add_key(key));
+            }
         }
         self.add_properties(&info);
         self.add_name_list("marks (for checks.sometimes)", &info.marks);
@@ -300,10 +328,21 @@ impl ManualPage {
         for (severity, title) in [
             (Severity::Vacuous, "vacuous: a set of runs fails if this is true of all of them"),
             (Severity::Mistake, "mistakes: commands warn, and tests of a Rust protocol fail"),
-            (Severity::Warning, "warnings: commands and tests pass"),
         ] {
             self.add_section(title);
             codes(severity).for_each(|code| self.add_entry(code.name(), code.explanation()));
+        }
+        let is_among =
+            |list: &str, code: &Waiver| list.split_whitespace().any(|own| own == code.name());
+        let find_topic = |code| WARNING_TOPICS.iter().position(|(_, list)| is_among(list, code));
+        for (index, (topic, _)) in WARNING_TOPICS.iter().enumerate() {
+            self.add_section(&format!("warnings about {topic}: commands and tests pass"));
+            let is_own = |code: &&'static Waiver| {
+                find_topic(*code).unwrap_or(WARNING_TOPICS.len() - 1) == index
+            };
+            codes(Severity::Warning)
+                .filter(is_own)
+                .for_each(|code| self.add_entry(code.name(), code.explanation()));
         }
         let retired = codes(Severity::Retired).chain(codes(Severity::RetiredNote));
         let retired: Vec<&str> = retired.map(|code| code.name()).collect();

@@ -26,6 +26,9 @@ pub(crate) struct TestResult {
     pub(crate) excused: BTreeMap<String, BTreeSet<String>>,
     /// The operations of the experiments that have failed, by the field that differs.
     pub(crate) failed: BTreeMap<String, BTreeSet<String>>,
+    /// The source lines of each finding's race, by the finding's stem.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) lines: BTreeMap<String, Vec<String>>,
     /// Facts about the programs that are no findings.
     pub(crate) notes: BTreeSet<String>,
     /// Whether the first of the summary's lanes has experiments. The last one has the seeds.

@@ -45,7 +45,8 @@ pub use selection::{
 pub use session::{ACCOUNT, Capture, Session};
 pub use setup_calls::SetupRules;
 pub use template::{
-    expand, is_header_name, is_name, is_same_value, percent_encode, plain_text, select_in_any_item,
+    expand, fill_text, is_header_name, is_name, is_same_value, percent_encode, plain_text,
+    select_in_any_item,
 };
 pub use workload::Workload;
 

@@ -29,6 +29,17 @@ pub fn expand(template: &str, value_of: &mut dyn FnMut(&str) -> String) -> Strin
     text
 }
 
+/// Fills the pattern of an [`Argument::Text`](super::Argument::Text), so that it differs for each number.
+pub fn fill_text(pattern: &str, number: u64) -> String {
+    expand(pattern, &mut |name| match name {
+        "letters" => {
+            (0..7).map(|place| char::from(b'a' + (number / 26_u64.pow(place) % 26) as u8)).collect()
+        }
+        "uuid" => format!("00000000-0000-4000-8000-{number:012x}"),
+        _ => number.to_string(),
+    })
+}
+
 /// Formats a value as JSON, but a string without its quotes.
 pub fn plain_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_string)

@@ -29,7 +29,7 @@ const NOT_FOUND: u16 = 404;
 pub(crate) struct Burst {
     group: Group,
     /// The writes that are sent once more afterwards.
-    later: Vec<Group>,
+    pub(crate) later: Vec<Group>,
     sending: Sending,
 }
 
@@ -76,6 +76,15 @@ fn list_errors<'t>(config: &Config, replies: &'t [Later]) -> BTreeMap<(&'t str, 
     errors
 }
 
+impl Burst {
+    /// Splits the requests into groups, each of which gets its own resources.
+    pub(crate) fn list_parts(&self) -> Vec<Group> {
+        let Group { setup, requests } = &self.group;
+        let parts = requests.chunks(REQUESTS.div_ceil(RESOURCES));
+        parts.map(|part| Group { setup: setup.clone(), requests: part.to_vec() }).collect()
+    }
+}
+
 impl Standalone for Burst {
     fn name() -> Name {
         Name { key: "bursts", noun: "burst" }
@@ -115,8 +124,7 @@ impl Standalone for Burst {
 
     fn run(&self, script: &mut Script<'_, '_>, trial: &mut Trial) -> Result<(), String> {
         let mut calls = Vec::new();
-        for requests in self.group.requests.chunks(REQUESTS.div_ceil(RESOURCES)) {
-            let part = Group { setup: self.group.setup.clone(), requests: requests.to_vec() };
+        for part in self.list_parts() {
             calls.extend(script.prepare_group(&part).map_err(|reply| reply.describe_failure())?);
         }
         let caller = &mut *script.caller;

@@ -78,6 +78,7 @@ pub(super) fn hold_first(
 pub(super) fn describe_place(trial: &Trial) -> Option<String> {
     let is_named = |step: &&Step| {
         step.is_reached
+            || step.file.is_some()
             || step.point.is_some() && !step.call.as_ref().is_some_and(|call| call.is_upkeep())
     };
     let points = Vec::from_iter(trial.steps.iter().filter(is_named));

@@ -66,7 +66,11 @@ impl<'a> Memory<'a> {
     fn record(&mut self, client: u32, point: Option<Point>, node: &str, text: String) {
         if self.watch.is_some() {
             let (is_background, node) = (client == WORKER, node.to_string());
-            let statement = traffic::Call::new("postgres", text.clone(), String::new());
+            let statement = traffic::Call::new(
+                "postgres",
+                text.split(' ').next().unwrap().into(),
+                String::new(),
+            );
             let call = (point.is_some() && self.service.has_sql)
                 .then(|| traffic::Call { statement: text.clone(), ..statement });
             let (client, caller) = ((!is_background).then_some(client), name_replica(0));
@@ -143,6 +147,12 @@ impl<'a> Memory<'a> {
             return;
         }
         (statement.run)(&mut self.data, &mut request.handler);
+        let order =
+            self.steps.iter().filter_map(|step| step.order).max().map_or(0, |last| last + 1);
+        let is_own = |step: &&mut Step| step.client == Some(request.call.client);
+        if let Some(step) = self.steps.iter_mut().rfind(is_own) {
+            step.order = Some(order);
+        }
         request.next += usize::from(!request.handler.is_blocked);
         self.requests.push_back(request);
     }

@@ -1,5 +1,6 @@
 //! Records the downstream calls and file operations of an experiment's requests, and disturbs one.
 
+use super::locator::Locator;
 use super::recorder::{Flow, Login, Recorder};
 use crate::config::kind_of;
 use crate::server::Message;
@@ -8,8 +9,8 @@ use squall::prelude::NodeId;
 use squall::sorted::{VecMap, VecSet};
 use squall_experiments::{Action, Point, Step, Watch};
 use squall_tracer::ipc::{
-    Connection, ConnectionAction, ConnectionFault, Input, JobId, Packet, Segment, SegmentKind,
-    SyscallClass, SyscallFault,
+    CallSite, Connection, ConnectionAction, ConnectionFault, Input, JobId, Packet, Segment,
+    SegmentKind, SyscallClass, SyscallFault,
 };
 
 /// The response of [`Action::Refuse`].
@@ -48,6 +49,8 @@ pub(crate) struct Interceptor {
     flows: VecMap<Flow, LatestCall>,
     /// Present in an experiment. Other runs save the cost of decoding whole calls.
     recorder: Option<Recorder>,
+    /// Present if the experiment [locates](squall_experiments::Experiment::locates).
+    locator: Option<Locator>,
     calls: u32,
     /// How many calls have had the shape of the watched point.
     matches: u32,
@@ -71,6 +74,26 @@ impl Interceptor {
     /// Gives steps their calls and responses. Call this before the nodes boot.
     pub(crate) fn record_calls(&mut self, revision: u32) {
         self.recorder = Some(Recorder::new(revision));
+    }
+
+    pub(crate) fn locate_calls(&mut self) {
+        self.locator = Some(Locator::default());
+    }
+
+    /// Returns true if the next step of a node must report its call sites.
+    pub(crate) fn wants_call_sites(&self) -> bool {
+        self.locator.is_some() && self.watch.is_some()
+    }
+
+    /// Takes the call sites of a node's step. Call this before [`Interceptor::filter`].
+    pub(crate) fn on_call_sites(&mut self, (node, name): (NodeId, &str), sites: Vec<CallSite>) {
+        let client = self.owner();
+        if let Some(locator) = &mut self.locator {
+            let blank = Step { client, node: name.to_string(), ..Step::default() };
+            let mut background = Vec::new();
+            let steps = if self.pending.is_empty() { &mut background } else { &mut self.steps };
+            locator.add_sites(node, sites, &blank, steps);
+        }
     }
 
     /// See [`Recorder::logins`].
@@ -230,6 +253,11 @@ impl Interceptor {
         let point = self.add_call((from, to), &message, connections, roster);
         if let Some(recorder) = &mut self.recorder {
             recorder.observe(message.packets(), point.as_ref(), &mut self.steps);
+        }
+        if let (Some(locator), Some((packet, _))) = (&mut self.locator, message.first_payload()) {
+            let call = point.as_ref().and(self.steps.last_mut());
+            locator.on_send(from, packet.source().port(), call);
+            locator.order_responses(&mut self.steps);
         }
         if let Some(point) = point {
             self.check_call((from, to), &point, &message);

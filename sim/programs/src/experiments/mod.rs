@@ -4,6 +4,7 @@ mod booted;
 pub(crate) mod comparison;
 mod databases;
 mod interceptor;
+mod locator;
 mod recorder;
 mod scripted;
 

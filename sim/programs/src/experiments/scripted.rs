@@ -1,11 +1,11 @@
 //! Lets the script of an experiment send declared operations, and act on the run's nodes.
 
-use crate::config::{Argument, expand, initial_nodes_of};
+use crate::config::{Argument, initial_nodes_of};
 use crate::host::Run;
-use crate::workloads::declared::{Arg, Call, DeclaredWorkload, Record, escape_url, example_value};
+use crate::server;
+use crate::workloads::declared::{Arg, Call, DeclaredWorkload, Record, example_value};
 use crate::workloads::generator::Draft;
 use crate::workloads::model::Operation;
-use crate::{preview, server};
 use serde_json::{Value, json};
 use squall::check_histories::KvOp;
 use squall::engine::host::ScriptContext;
@@ -41,22 +41,13 @@ impl DeclaredWorkload {
     }
 
     fn to_reply(&self, record: &Record) -> Reply {
-        let (declaration, args) = (&self.declarations[&record.call.name], record.args());
+        let (request, args) = (self.describe_request(record), record.args());
         let class = match (&record.result, record.status) {
             (Some(_), _) => Class::Succeeded,
             (None, 300..500) => Class::Rejected,
             (None, _) if self.is_rejected_form(record) => Class::Rejected,
             (None, 0) if record.has_failed && record.was_sent => Class::Rejected,
             (None, _) => Class::Unknown,
-        };
-        // The values of the session are credentials, so only their names are shown.
-        let line = expand(declaration.line(), &mut |name| {
-            args.get(name).map_or(format!("{{{name}}}"), escape_url)
-        });
-        let request = match &*line {
-            _ if self.is_step(&record.call.name) => record.call.name.clone(),
-            "" => preview::shorten(&record.call.to_string()),
-            _ => line,
         };
         let (result, location) = (record.result.as_ref(), record.location.clone());
         let body = result.map(|it| it.value.clone()).unwrap_or_default();

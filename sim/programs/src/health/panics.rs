@@ -5,7 +5,7 @@ use super::{MAX_WARNINGS, Moment};
 use crate::assertions::log_patterns::{ANY_PANIC, LogPatterns};
 use crate::assertions::sanitizers;
 use crate::preview;
-use crate::process::normalize;
+use crate::process::{GoTrace, normalize};
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;
@@ -15,6 +15,8 @@ use squall_tracer::ipc::UncaughtException;
 /// A program that fails this soon after a panic has not survived it. The margin allows shutdown
 /// hooks to run.
 const EXIT_MARGIN: Span = Span::secs(1);
+/// Begins the report of Go's HTTP server.
+const GO_MARKER: &str = "http: panic serving ";
 const MAX_QUOTE_CHARS: usize = 300;
 /// How many panics of a run are kept.
 const MAX_PANICS: usize = 1000;
@@ -39,6 +41,10 @@ struct Panic {
     source: String,
     moment: Moment,
     quote: String,
+    /// The lines after a panic of Go's HTTP server.
+    go_trace: Option<GoTrace>,
+    /// A suffix of the message that names the requests in progress.
+    requests: String,
     /// Whether the panic's message is still to come, on a later line.
     is_incomplete: bool,
     /// Whether the program's `fail_on` forbids panics.
@@ -52,14 +58,18 @@ pub(crate) struct Panics {
 }
 
 impl Panics {
+    /// Reads a line of a node's command. `describe_requests` is called if it begins a panic.
     pub(crate) fn scan(
         &mut self,
-        node: NodeId,
-        source: &str,
-        origin: Origin,
+        (node, source, origin): (NodeId, &str, Origin),
         line: &str,
         is_fatal: bool,
+        describe_requests: &dyn Fn() -> String,
     ) {
+        let latest = self.seen.iter_mut().rfind(|own| (own.node, own.origin) == (node, origin));
+        if let Some(trace) = latest.and_then(|panic| panic.go_trace.as_mut()) {
+            trace.push(line);
+        }
         let is_memory_error = sanitizers::is_memory_error(line);
         let report = self.tracebacks.entry((node, origin, source.into())).or_default().read(line);
         let is_whole = is_memory_error || report.is_some();
@@ -74,7 +84,19 @@ impl Panics {
             });
             let is_fatal = is_fatal || is_memory_error;
             if !is_copy {
-                self.push(Panic { origin, node, source, moment, quote, is_incomplete, is_fatal });
+                let go_trace = line.contains(GO_MARKER).then(GoTrace::default);
+                let requests = describe_requests();
+                self.push(Panic {
+                    origin,
+                    node,
+                    source,
+                    moment,
+                    quote,
+                    go_trace,
+                    requests,
+                    is_incomplete,
+                    is_fatal,
+                });
             }
         } else if let Some(panic) =
             self.seen.iter_mut().rfind(|it| (it.node, it.origin) == (node, origin))
@@ -107,6 +129,8 @@ impl Panics {
             source: String::new(),
             moment: Moment::now(),
             quote: format!("Exception in the main thread: {line}"),
+            go_trace: None,
+            requests: String::new(),
             is_incomplete: false,
             is_fatal: is_fatal && is_certain,
         });
@@ -167,9 +191,11 @@ impl Panics {
 
 impl Panic {
     fn describe(&self, roster: &Roster, remark: &str) -> String {
-        let Panic { node, source, quote, .. } = self;
+        let Panic { node, source, quote, go_trace, requests, .. } = self;
+        let line = go_trace.as_ref().and_then(GoTrace::line).map(|line| format!(", at {line}"));
+        let (name, line) = (roster.name(*node), line.unwrap_or_default());
         let command = if source.is_empty() { String::new() } else { format!("`{source}` on ") };
-        format!("{command}{} kept running after a panic{remark}: {quote}", roster.name(*node))
+        format!("{command}{name} kept running after a panic{remark}: {quote}{line}{requests}")
     }
 }
 
@@ -183,8 +209,7 @@ fn parse_header(line: &str) -> Option<bool> {
         "Exception in thread \"",
         "Exception in thread Thread[",
         "Uncaught exception in thread ",
-        // Go's HTTP server
-        "http: panic serving ",
+        GO_MARKER,
         // Python's `_thread`
         "Exception ignored in thread started by",
         // Ruby
@@ -219,9 +244,9 @@ mod tests {
 
     fn quotes(output: &str) -> Vec<String> {
         let mut panics = Panics::default();
-        output
-            .lines()
-            .for_each(|line| panics.scan(NodeId::node(0), "", Origin::Output, line, false));
+        output.lines().for_each(|line| {
+            panics.scan((NodeId::node(0), "", Origin::Output), line, false, &String::new)
+        });
         panics.seen.into_iter().map(|panic| panic.quote).collect()
     }
 

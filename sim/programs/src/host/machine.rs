@@ -60,6 +60,8 @@ pub(crate) struct Machine {
     pub(crate) is_disk_full: bool,
     /// The value of [`Request::rare_sites`] in the next request.
     pub(crate) rare_sites: Option<RareSites>,
+    /// The value of [`Request::locates_calls`] in the next request.
+    pub(crate) locates_calls: bool,
     /// The job id of the node's program, if it was running at the latest `MachineInput`.
     pub(super) program_job: Option<JobId>,
     /// Fault inputs that arrived before the first boot. They are sent right after that boot.
@@ -110,6 +112,7 @@ impl Machine {
             backlog: None,
             is_disk_full: false,
             rare_sites: None,
+            locates_calls: false,
             program_job: None,
             early_faults: Vec::new(),
             effective_faults: Vec::new(),
@@ -345,6 +348,7 @@ impl Machine {
     fn request(&mut self, run: &Run, inputs: Vec<Input>, paused: bool) -> Response {
         let mut request = self.new_request();
         (request.paused, request.rare_sites) = (paused, self.rare_sites.take());
+        request.locates_calls = std::mem::take(&mut self.locates_calls);
         // `run_start` is `u64::MAX` only before time 0, when no fault can begin.
         request.stops_before_changes = run.has_change_steps && self.run_start != u64::MAX;
         request.inputs = self.deferred.drain(..).chain(inputs).collect();
@@ -370,6 +374,7 @@ impl Machine {
         merged.has_sockets = later.has_sockets;
         merged.next_change = later.next_change;
         merged.rare_site = later.rare_site;
+        merged.call_sites = later.call_sites;
         merged.connections = later.connections.or(merged.connections);
         merged.clients.extend(later.clients);
         // The timing of a plan from before release 0.1.5 depends on missing these facts.

@@ -31,8 +31,8 @@ struct CrashLine {
     /// Whether the message continues on the next line, as after Rust's
     /// `panicked at src/main.rs:4:9:`.
     continues: bool,
-    /// For a Go runtime error, its stack trace. The message alone does not say where it happened.
-    go_trace: Option<GoTrace>,
+    /// For a panic of Go, its stack trace. The message alone does not say where it happened.
+    go_trace: GoTrace,
 }
 
 /// Tracks the log lines that could explain a crash of a program. Times are in nanoseconds on the
@@ -58,20 +58,20 @@ impl CrashLog {
                 preview::truncate(&format!("{} {text}", crash_line.text), MAX_QUOTE_CHARS);
             return;
         }
-        // Indented lines are stack frames and quoted source code.
-        if line.starts_with([' ', '\t']) {
-            return;
+        let is_indented = line.starts_with([' ', '\t']);
+        if let Some(crash_line) = &mut self.crash_line {
+            crash_line.go_trace.push(if is_indented { line } else { text });
         }
-        if let Some(trace) = self.crash_line.as_mut().and_then(|it| it.go_trace.as_mut()) {
-            trace.push(text);
+        // Indented lines are stack frames and quoted source code.
+        if is_indented {
+            return;
         }
         let Some(severity) = line_severity(&preview::truncate(line, 2 * MAX_QUOTE_CHARS)) else {
             return;
         };
         if self.crash_line.as_ref().is_none_or(|old| old.at < at || old.severity <= severity) {
             let continues = text.contains("panicked at ") && text.ends_with(':');
-            let go_trace = text.contains("panic: runtime error: ").then(GoTrace::default);
-            let text = self.last_line.clone();
+            let (text, go_trace) = (self.last_line.clone(), GoTrace::default());
             self.crash_line = Some(CrashLine { severity, at, text, continues, go_trace });
         }
     }
@@ -98,8 +98,14 @@ impl CrashLog {
 
     /// If a Go runtime error explains an exit at `now`, returns the function in which it occurred.
     pub(crate) fn go_function(&self, now: u64) -> Option<&str> {
+        self.crash_line(now).filter(|text| text.contains("panic: runtime error: "))?;
+        self.crash_line.as_ref()?.go_trace.function.as_deref()
+    }
+
+    /// If a panic of Go explains an exit at `now`, returns its source line.
+    pub(crate) fn go_line(&self, now: u64) -> Option<&str> {
         self.crash_line(now)?;
-        self.crash_line.as_ref()?.go_trace.as_ref()?.function.as_deref()
+        self.crash_line.as_ref()?.go_trace.line()
     }
 
     /// Returns a crash message without run-specific numbers, so that sweeps can group equal

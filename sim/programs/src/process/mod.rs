@@ -24,6 +24,7 @@ mod task;
 
 pub(crate) use after_run::Survivor;
 pub(crate) use deadline::Now;
+pub(crate) use go_trace::GoTrace;
 pub(crate) use health_schedule::schedule_limit;
 pub(crate) use job::{OutputLine, StdoutUse, describe_exit};
 pub(crate) use launch::command as launch_command;

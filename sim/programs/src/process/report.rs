@@ -127,7 +127,25 @@ impl Process {
     /// Scans an output line for a panic. `source` is the command's name, or empty for the program.
     fn scan_for_panic(&self, source: &str, origin: Origin, line: &str) {
         let is_fatal = self.supervisor.forbids_panics();
-        self.run.health().panics.scan(self.id, source, origin, line, is_fatal);
+        let requests = &|| self.describe_open_requests();
+        self.run.health().panics.scan((self.id, source, origin), line, is_fatal, requests);
+    }
+
+    /// Returns a message suffix that names the declared requests in progress, or an empty string.
+    fn describe_open_requests(&self) -> String {
+        const NAMED_MAX: usize = 4;
+        let declared = self.run.cluster().declared.clone();
+        let mut requests = declared.map(|own| own.list_open_requests()).unwrap_or_default();
+        requests.iter_mut().for_each(|request| *request = format!("`{request}`"));
+        if requests.len() > NAMED_MAX {
+            let more = requests.drain(NAMED_MAX..).count();
+            requests.push(format!("{more} more"));
+        }
+        if requests.is_empty() {
+            String::new()
+        } else {
+            format!(", during {}", requests.join(" and "))
+        }
     }
 
     /// Scans redirected standard error and sanitizer log files for reports. Panics count only if
@@ -161,10 +179,12 @@ impl Process {
     }
 
     fn exit_output(&self, exit: &Exit, now: u64) -> ExitOutput {
-        let (quote, cause) = (
-            self.log.describe_output(now),
-            self.log.crash.normalized_message(now, self.run.exit_delay.get()),
-        );
+        let mut quote = self.log.describe_output(now);
+        quote.extend(self.log.crash.go_line(now).map(|line| format!(", at {line}")));
+        if self.log.crash.crash_line(now).is_some() || exit.is_crash() {
+            quote += &self.describe_open_requests();
+        }
+        let cause = self.log.crash.normalized_message(now, self.run.exit_delay.get());
         let function = self.run.crash_function(self.id, &exit.status);
         let function = self.log.crash.go_function(now).map(String::from).or(function);
         ExitOutput { quote, cause, function }

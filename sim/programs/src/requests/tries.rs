@@ -1,4 +1,4 @@
-//! The one judge of outages for the requests that squall sends. It compares a round of sequential
+//! Judges outages for the requests that squall sends. It compares a round of sequential
 //! tries after the faults with such a round in the control.
 
 use squall::prelude::{EventId, Span, Time};

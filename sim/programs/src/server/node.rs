@@ -84,7 +84,10 @@ impl Program {
                 inputs.extend(connections.reset(client));
             }
         }
+        run.machine(id).locates_calls = interceptor.wants_call_sites();
         let Some((mut response, mut lines)) = self.process.run(cx, inputs) else { return };
+        interceptor
+            .on_call_sites((id, &self.process.name), std::mem::take(&mut response.call_sites));
         if let ClientTransport::Lines(requests) = &mut self.clients {
             requests.deliver_responses(cx, &mut lines, &mut self.process, &self.shared);
         }

@@ -469,8 +469,11 @@ fn start_run<P: ProgramProtocol>(
     debug_assert!(purpose != Purpose::Dump || cores.is_some(), "a dump needs a directory");
     let mut run = Run::start(&plan, &programs, tracing, cores, P::STDOUT, &options.handles)?;
     run.task = comparison::create_task(&plan, &programs, experiment, replica_fields);
-    if run.is_experiment() {
+    if let Some(experiment) = run.task.as_ref().and_then(|task| task.experiment.as_ref()) {
         run.interceptor.get_mut().record_calls(run.rules.revision);
+        if experiment.locates {
+            run.interceptor.get_mut().locate_calls();
+        }
     }
     let run = Rc::new(run);
     run.health().requests.test_traffic = (purpose == Purpose::Recording).then(Default::default);

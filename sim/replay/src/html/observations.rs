@@ -2,9 +2,10 @@
 
 use super::push_section;
 use super::table::{Row, render_table};
+use crate::comparison::detail_of;
 use squall_check::markup::{escape_markup, format_number};
 use squall_engine::ids::Time;
-use squall_engine::sim::{Observations, RouteStats};
+use squall_engine::sim::{Comparison, Observations, RouteStats};
 use squall_engine::units::Span;
 
 const ROUTE_HEADINGS: [&str; 13] = [
@@ -61,9 +62,38 @@ pub(super) fn push_sections(page: &mut String, observations: &Observations) {
     push("Failures", &["property", "message", "allowed"], failures.collect());
 }
 
+/// Renders a column for each request. A click on a shortened statement shows it whole.
+fn render_steps(comparison: &Comparison) -> String {
+    let count = comparison.requests.len().max(1);
+    let mut table = String::from("<table class=\"steps\">\n<tr>");
+    table.extend(comparison.requests.iter().map(|own| format!("<th>{}</th>", escape_markup(own))));
+    for (index, (request, text)) in comparison.steps.iter().enumerate() {
+        let (detail, mut cell) = (detail_of(comparison, index), escape_markup(text));
+        if let Some(whole) = &detail.whole {
+            cell = format!("<details><summary>{cell}</summary>{}</details>", escape_markup(whole));
+        }
+        if !detail.lines.is_empty() {
+            let lines = escape_markup(&detail.lines.join(", from "));
+            cell += &format!("<div class=\"quiet\">at {lines}</div>");
+        }
+        let class = if detail.collides { " class=\"bad\"" } else { "" };
+        table += "</tr>\n<tr>";
+        match request {
+            Some(own) => table.extend((0..count).map(|column| {
+                if column == *own { format!("<td{class}>{cell}</td>") } else { "<td></td>".into() }
+            })),
+            None => table += &format!("<td colspan=\"{count}\"{class}>{cell}</td>"),
+        }
+    }
+    table + "</tr>\n</table>\n"
+}
+
 /// Adds the requests of an experiment in columns, the fields that differ, and the masked ones.
 pub(super) fn push_comparison(page: &mut String, observations: &Observations) {
     let Some(comparison) = &observations.comparison else { return };
+    if !comparison.steps.is_empty() {
+        push_section(page, "Experiment", &render_steps(comparison));
+    }
     let mut push = |name: &str, headings: Vec<&str>, rows: Vec<Row>| {
         if !rows.is_empty() {
             let headings = text_row(&headings).cells;
@@ -71,13 +101,7 @@ pub(super) fn push_comparison(page: &mut String, observations: &Observations) {
             push_section(page, name, &render_table(&headings, &rows));
         }
     };
-    let (count, [own, other]) = (comparison.requests.len(), &comparison.sides);
-    let steps = comparison.steps.iter().map(|(request, text)| {
-        let cells = (0..=count).map(|it| if it == request.unwrap_or(count) { text } else { "" });
-        text_row(&Vec::from_iter(cells))
-    });
-    let requests = comparison.requests.iter().map(String::as_str);
-    push("Experiment", requests.chain(["either"]).collect(), steps.collect());
+    let [own, other] = &comparison.sides;
     let fields =
         comparison.differences.iter().map(|it| text_row(&it.each_ref().map(String::as_str)));
     push("Differences", vec!["field", own, other], fields.collect());

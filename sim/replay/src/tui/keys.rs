@@ -65,6 +65,7 @@ impl Key {
 pub(crate) enum Deferred {
     /// Finds a search match: `true` searches forwards, and `false` backwards.
     Find(bool),
+    Experiment,
     Inspect,
     Logs,
     Unfold,
@@ -265,6 +266,13 @@ static KEYMAP: &[KeyBinding] = &[
     bind(&[Char('u')], "u", A::Unchanged, "show or hide unchanged fields", "state"),
     bind(&[Char('w')], "w", A::Field, "select the next field, for { and }", "state"),
     bind(&[Char('L')], "L", A::Defer(Deferred::Logs), "show the logs of all nodes", "panels"),
+    bind(
+        &[Char('x')],
+        "x",
+        A::Defer(Deferred::Experiment),
+        "show the requests of an experiment side by side, and back",
+        "panels",
+    ),
     bind(
         &[Char('p')],
         "p",

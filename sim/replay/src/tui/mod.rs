@@ -2,6 +2,7 @@
 
 pub(crate) mod background;
 pub(crate) mod browser;
+pub(crate) mod experiment_pane;
 pub(crate) mod frame;
 pub(crate) mod inspector;
 pub(crate) mod key_notation;

@@ -4,6 +4,7 @@
 use crate::findings::Findings;
 use crate::recording::Recording;
 use crate::tui::background::{LoadedRepro, Task, Worker};
+use crate::tui::experiment_pane::ExperimentPane;
 use crate::tui::frame::{RenderContext, Theme, render_scene, render_text_page};
 use crate::tui::inspector::Inspector;
 use crate::tui::keys::{Deferred, Key, KeyOutcome, apply_key, select_pending_panel};
@@ -131,7 +132,7 @@ impl<'a> Session<'a> {
     }
 
     /// Moves slow actions to other threads; [`App::poll`] collects their results. For a failure of
-    /// real programs, also switches the view to the story's outline.
+    /// real programs, also switches the view to the story's outline, and opens any experiment.
     #[doc(hidden)]
     #[must_use]
     pub fn in_background(mut self, worker: Worker, origin: Option<Origin>) -> Self {
@@ -139,6 +140,8 @@ impl<'a> Session<'a> {
         let OpenRun { recording, view, panes, .. } = &mut self.runs[0];
         if recording.has_programs() && recording.focus() == Some(view.cursor) {
             (view.story, panes.is_outline) = (true, true);
+            panes.experiment = ExperimentPane::open(recording);
+            view.remark.take_if(|_| panes.experiment.is_some());
             self.refresh_rows();
         }
         self
@@ -193,7 +196,7 @@ impl<'a> Session<'a> {
         outcome
     }
 
-    /// Returns true if the inspector, a task or the log pane takes the key.
+    /// Returns true if the inspector, a task, the experiment or the log pane takes the key.
     fn intercept_key(&mut self, key: Key, page: u16) -> bool {
         if let Some(inspector) = self.inspector.take() {
             self.inspector = inspector.handle_key(key);
@@ -209,6 +212,16 @@ impl<'a> Session<'a> {
             panes.logs.take_if(|pane| pane.rows.is_none());
             (*wanted, view.remark) = (shown.clone(), Some("stopped".to_string()));
             return true;
+        }
+        if let Some(pane) = &mut panes.experiment {
+            view.remark = None;
+            if pane.handle_key(key, usize::from(page / 2)) {
+                return true;
+            } else if !matches!(key, Key::Char('?' | 'q' | 'e' | 'y')) {
+                // The other keys are about events, so they also show those.
+                panes.experiment = None;
+            }
+            return matches!(key, Key::Char('x') | Key::Escape);
         }
         let Some(pane) = &mut panes.logs else { return false };
         view.remark = None;
@@ -227,6 +240,12 @@ impl<'a> Session<'a> {
     fn perform_deferred(&mut self, action: Deferred) {
         let OpenRun { recording, view, panes, .. } = &mut self.runs[self.current];
         match action {
+            Deferred::Experiment => {
+                panes.experiment = ExperimentPane::open(recording);
+                if panes.experiment.is_none() {
+                    view.remark = Some("this run has no steps of an experiment".to_string());
+                }
+            }
             Deferred::Inspect => {
                 (self.inspector, view.playing) = (Some(Inspector::Prompt(String::new())), 0)
             }

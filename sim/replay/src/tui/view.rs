@@ -2,6 +2,7 @@
 
 use crate::findings::Findings;
 use crate::recording::Recording;
+use crate::tui::experiment_pane::ExperimentPane;
 use crate::tui::log_pane::LogPane;
 use crate::tui::query::Query;
 use crate::tui::rows::RowFilter;
@@ -244,6 +245,7 @@ pub(crate) struct Panes {
     /// The zoom level of the timeline. Each level halves the visible time span.
     pub(crate) zoom: u32,
     pub(crate) logs: Option<LogPane>,
+    pub(crate) experiment: Option<ExperimentPane>,
 }
 
 impl View {

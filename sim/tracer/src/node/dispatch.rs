@@ -216,6 +216,9 @@ impl Node {
         if self.stops_before_changes && self.stop_before_change(tid) {
             return Ok(Flow::EndTurn);
         }
+        if self.locates_calls {
+            self.record_call_site(tid);
+        }
         let thread = self.thread_mut(tid);
         let call = thread.call.take().expect("the thread is in a syscall");
         let (pid, tracee) = (thread.pid, thread.tracee.clone());

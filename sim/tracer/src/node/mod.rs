@@ -1,6 +1,7 @@
 //! A simulated node: its disk, network stack and clocks, which survive kills and restarts, and the
 //! processes that run on it.
 
+mod call_sites;
 mod code_points;
 mod container;
 mod copy;
@@ -160,6 +161,8 @@ pub(crate) struct Node {
     overload: dispatch::Overload,
     /// The value of [`Request::stops_before_changes`].
     stops_before_changes: bool,
+    /// The value of [`Request::locates_calls`].
+    locates_calls: bool,
     /// How many file changes have been paused by `stops_before_changes` and then resumed.
     announced_changes: u64,
 
@@ -233,6 +236,7 @@ impl Node {
             work: 0,
             overload: dispatch::Overload::default(),
             stops_before_changes: false,
+            locates_calls: false,
             announced_changes: 0,
             response: Response::default(),
             warnings: BTreeSet::new(),
@@ -253,6 +257,7 @@ impl Node {
             return Ok(Response { files: self.answer_file_request(files), ..Response::default() });
         }
         self.stops_before_changes = request.stops_before_changes;
+        self.locates_calls = request.locates_calls;
         self.rare_sites = request.rare_sites;
         let Request { clock, run_time, disk_full, paused, inputs, .. } = request;
         let clock = self.catch_up(clock);

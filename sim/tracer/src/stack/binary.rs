@@ -179,16 +179,15 @@ impl Binary {
     /// Each frame starts as a copy of `base`.
     pub(super) fn symbolise(&self, address: u64, base: &Frame) -> Vec<Frame> {
         let mut frames = self.dwarf_frames(address, base).unwrap_or_default();
+        if frames.last().is_none_or(|outer| outer.source.is_none())
+            && let Some(frames) = self.go_frames(address, base)
+        {
+            return frames;
+        }
         let mut outer = frames.pop().unwrap_or_else(|| base.clone());
         outer.is_inlined = false;
         if let Some(function) = self.go.as_ref().and_then(|go| go.function_at(address)) {
             outer.function = function.name().map(str::to_string);
-            if outer.source.is_none() {
-                let call_site;
-                (frames, call_site) =
-                    function.inlined_calls(self, address, base).unwrap_or((frames, address));
-                outer.source = function.source_line(call_site);
-            }
         }
         if outer.function.is_none() {
             let mut name = None;
@@ -201,6 +200,20 @@ impl Binary {
         }
         frames.push(outer);
         frames
+    }
+
+    /// Like [`Binary::symbolise`], from Go's function table alone.
+    pub(super) fn go_frames(&self, address: u64, base: &Frame) -> Option<Vec<Frame>> {
+        let function = self.go.as_ref()?.function_at(address)?;
+        let (mut frames, call_site) =
+            function.inlined_calls(self, address, base).unwrap_or((Vec::new(), address));
+        let (source, function) = (function.source_line(call_site), function.name()?.to_string());
+        frames.push(Frame { function: Some(function), source, is_inlined: false, ..base.clone() });
+        Some(frames)
+    }
+
+    pub(super) fn has_dwarf(&self) -> bool {
+        self.debug.is_some() || self.section(".debug_info").is_some()
     }
 
     fn dwarf_frames(&self, address: u64, base: &Frame) -> Option<Vec<Frame>> {

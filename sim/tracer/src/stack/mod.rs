@@ -5,6 +5,7 @@ mod binary;
 mod go;
 mod goroutines;
 mod maps;
+mod own_code;
 mod sites;
 mod sync_sites;
 mod unwind;
@@ -13,6 +14,7 @@ mod unwind;
 mod tests;
 
 pub(crate) use maps::{Mapping, read_mappings};
+pub(crate) use own_code::Client;
 pub(crate) use sites::KnownStacks;
 pub(crate) use sync_sites::{Operation, OperationKind, SpinRole, SyncSite};
 
@@ -20,6 +22,7 @@ use crate::arch::Registers;
 use crate::frame::Frame;
 use crate::ptrace::Tracee;
 use binary::Binary;
+use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -47,6 +50,8 @@ pub(crate) struct CodeLocation {
 pub(crate) struct ProcessCode {
     host_pid: i32,
     mappings: Vec<Mapping>,
+    /// The file that was looked up last, with the address of its mapping.
+    latest: RefCell<Option<(u64, Rc<Binary>)>>,
 }
 
 impl ProcessCode {
@@ -54,7 +59,7 @@ impl ProcessCode {
     pub(crate) fn read(host_pid: i32) -> ProcessCode {
         let mut mappings = read_mappings(host_pid);
         mappings.retain(|mapping| mapping.is_executable);
-        ProcessCode { host_pid, mappings }
+        ProcessCode { host_pid, mappings, latest: RefCell::default() }
     }
 
     /// Keeps only the private mappings that overlap `range`.
@@ -168,7 +173,12 @@ impl ProcessCode {
     /// Returns the file that is mapped at an address, and the address within that file.
     fn binary_at(&self, address: u64) -> Option<(Rc<Binary>, u64)> {
         let mapping = self.mapping_at(address)?;
-        let binary = Binary::load(self.host_pid, mapping)?;
+        let latest = self.latest.take().filter(|(start, _)| *start == mapping.range.start);
+        let binary = match latest {
+            Some((_, binary)) => binary,
+            None => Binary::load(self.host_pid, mapping)?,
+        };
+        self.latest.replace(Some((mapping.range.start, binary.clone())));
         let address = binary.address_of(mapping.offset_of(address))?;
         Some((binary, address))
     }

@@ -6,6 +6,7 @@
 
 use super::binary::{Binary, Slice};
 use super::go::GoTable;
+use super::own_code::MainModule;
 use super::{Mapping, ProcessCode};
 use crate::arch::{can_have_breakpoint, decode_operations};
 use addr2line::gimli::{BaseAddresses, CieOrFde, EhFrame, LittleEndian, UnwindSection};
@@ -125,7 +126,7 @@ fn find_sites(binary: &Binary) -> Vec<SyncSite> {
         text.get(from.checked_sub(start)? as usize..to.checked_sub(start)? as usize)
     };
     let targets = match &binary.go {
-        Some(table) => go_targets(table, find_main_module(binary).as_deref()),
+        Some(table) => go_targets(table, &MainModule::of(binary)),
         None => native_targets(binary),
     };
     let mut sites: Vec<SyncSite> = Vec::new();
@@ -171,22 +172,14 @@ fn find_sites(binary: &Binary) -> Vec<SyncSite> {
     sites
 }
 
-fn find_main_module(binary: &Binary) -> Option<String> {
-    let info = String::from_utf8_lossy(binary.section(".go.buildinfo")?.1);
-    Some(info.split_once("\nmod\t")?.1.split_once('\t')?.0.to_string())
-}
-
-fn go_targets(table: &GoTable, module: Option<&str>) -> Targets {
+fn go_targets(table: &GoTable, module: &MainModule) -> Targets {
     let mut targets = Targets::default();
     for (name, range, is_assembly) in table.list_functions() {
         let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|it| name.starts_with(it));
         if has_prefix(&GO_CALLEES) && !name.starts_with("sync.(*Pool)") {
             targets.callees.push(range.start);
         }
-        let within_module = module.and_then(|module| name.strip_prefix(module));
-        if name.starts_with("main.")
-            || within_module.is_some_and(|rest| rest.starts_with(['.', '/']))
-        {
+        if module.has_function(name) {
             targets.own.push(range.start);
         }
         if has_prefix(&AWAITED) {

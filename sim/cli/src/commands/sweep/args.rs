@@ -95,7 +95,7 @@ pub(crate) struct SweepArgs {
 
 /// A value of `--strategy`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SweepStrategy {
+pub(crate) enum SweepStrategy {
     Random(StrategyKind),
     Exhaustive,
     Pairs,
@@ -166,10 +166,10 @@ const DEFAULT_SHRINK_TIME: &str = "1m";
 const AFTER: &str = "\
 Strategies:
   uniform     independent random seeds; the best first choice for real programs
-  swarm       each seed enables a random subset of the [chaos] faults
-  pct         links get random priorities, some of which change at a random message
-  guided      more frequent faults, aimed at marks, role changes and messages
-  portfolio   mostly guided, and some of each other strategy; the best choice for Rust protocols
+  portfolio   the best choice for Rust protocols. It mixes these, which also work alone:
+    guided    more frequent faults, aimed at marks, role changes and messages
+    swarm     each seed enables a random subset of the [chaos] faults
+    pct       links get random priorities, some of which change at a random message
   exhaustive  every run within --bound deviations of each seed's run
   pairs       requests that race or meet a fault, compared with the program's sequential runs
 

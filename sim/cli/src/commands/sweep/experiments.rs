@@ -2,6 +2,7 @@
 //!
 //! The order of the runs depends on how long they take. Each run depends only on its plan.
 
+use super::same_lines::{self, Lines};
 use super::test::SeedQueue;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
@@ -36,6 +37,8 @@ pub(super) struct State {
     pub(super) search: Option<Search>,
     pub(super) seeds: Option<SeedQueue>,
     pub(super) warnings: Vec<Warning>,
+    /// The source lines of the warnings.
+    pub(super) lines: Lines,
     /// The work of each running task, and when it began.
     running: BTreeMap<u64, (Work, Duration)>,
     has_started_all: bool,
@@ -119,7 +122,8 @@ impl<'a> Dispatcher<'a> {
             let mut plan = run.plan.clone();
             record_failure(&mut plan, outcome);
             if let Some(finding) = Finding::from_run(scenario, &rerun(plan.clone())?) {
-                let warnings = &mut self.state().warnings;
+                let State { warnings, lines, .. } = &mut *self.state();
+                same_lines::record(lines, &finding, outcome);
                 match warnings.iter_mut().find(|own| own.key == key) {
                     Some(of_other_thread) => of_other_thread.finding.runs += 1,
                     None => warnings.push(Warning { key, finding, plan }),

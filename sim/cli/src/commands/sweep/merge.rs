@@ -61,14 +61,12 @@ pub(crate) fn merge(
     let coverage = code_coverage::write_files(&coverage, &dir);
     let paths = output::host_paths(&merged, &options.out, console);
     let failures = super::shrinking::with_variants(&merged.groups, &finished.variants);
-    let divergence = copy_recorded_traces(&failures, &rechecked, &dir)
-        .and_then(|others| output::write_traces(catalogue, &others, &host))
-        .and_then(|cause| {
-            output::write_results(&merged, test.as_ref(), &dir, &paths).map(|()| cause)
-        });
+    let mut lines = Default::default();
+    let traced = copy_recorded_traces(&failures, &rechecked, &dir)
+        .and_then(|others| output::write_traces(catalogue, &others, &host, &mut lines));
     let command = format_command(options, &console.program);
     let (out, json, obstacles) = (options.out.as_str(), options.json, finished.obstacles);
-    let report_options = ReportOptions {
+    let mut report_options = ReportOptions {
         out,
         json,
         is_merge: true,
@@ -77,8 +75,13 @@ pub(crate) fn merge(
         obstacles,
         faults: finished.faults,
         variants: finished.variants,
+        lines,
         test,
     };
+    report_options.gather_same_lines(&mut merged);
+    let divergence = traced.and_then(|cause| {
+        output::write_results(&merged, report_options.test.as_ref(), &dir, &paths).map(|()| cause)
+    });
     print_sweep_report(&merged, coverage.as_ref(), &report_options, console)?;
     console.flush()?;
     for remark in problems.iter().chain(&rechecked.warnings) {

@@ -17,11 +17,12 @@ mod progress;
 mod recheck;
 mod report;
 mod resume;
+mod same_lines;
 mod shard;
 mod shrinking;
 mod test;
 
-pub(crate) use args::{MergeArgs, SweepArgs};
+pub(crate) use args::{MergeArgs, SweepArgs, SweepStrategy};
 pub(crate) use merge::merge;
 pub(crate) use test::{TestArgs, test};
 
@@ -33,7 +34,6 @@ use crate::ops::inputs::{self, SelectedScenario};
 use crate::ops::limits::job_count;
 use crate::ops::skipping::select_runnable_scenarios;
 use crate::output::formatting::{format_count, shell_quote};
-use args::SweepStrategy;
 use code_coverage::CoverageSummary;
 use experiments::Dispatcher;
 use host::SweepHost;
@@ -193,7 +193,9 @@ impl EndedSweep<'_> {
         let warnings = report.test.iter().flat_map(|result| result.warnings.clone());
         let findings = Vec::from_iter(failures.iter().cloned().chain(warnings));
         output::note_secrets(&sweep.lanes, &findings, console);
-        let written = output::write_traces(catalogue, &failures, host).and_then(|divergence| {
+        let traced = output::write_traces(catalogue, &failures, host, &mut report.lines);
+        report.gather_same_lines(&mut summary);
+        let written = traced.and_then(|divergence| {
             output::write_results(&summary, report.test.as_ref(), dir, &paths)?;
             if let Some(path) = options.baseline.as_ref().filter(|_| options.write_baseline) {
                 baseline::write_baseline(path, known, &findings)?;

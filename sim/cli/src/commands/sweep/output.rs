@@ -5,6 +5,7 @@
 
 use super::exhaustive;
 use super::host::SweepHost;
+use super::same_lines::{self, Lines};
 use super::shrinking::FinalGroups;
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
@@ -157,18 +158,19 @@ pub(super) fn note_secrets(lanes: &[Variant<'_>], failures: &[Finding], console:
     secrets::note_names(&Vec::from_iter(names), console);
 }
 
-/// Writes the trace of each group. Returns the cause if a run did not reproduce its result.
+/// Writes the trace of each group, and adds to `lines`. Returns the cause if a run did not reproduce its result.
 pub(super) fn write_traces(
     catalogue: &Catalogue,
     groups: &[Finding],
     host: &SweepHost<'_>,
+    lines: &mut Lines,
 ) -> Result<Option<Cause>, CliError> {
     if let Some(message) = host.dir.first_write_error() {
         return Err(CliError::Usage(message));
     }
     let (mut divergence, shared_boot) = (None, RunHandles::with_new_cache());
     for group in groups {
-        divergence = divergence.or(write_trace(catalogue, group, host, &shared_boot)?);
+        divergence = divergence.or(write_trace(catalogue, group, host, &shared_boot, lines)?);
     }
     Ok(divergence)
 }
@@ -237,6 +239,7 @@ fn write_trace(
     group: &Finding,
     host: &SweepHost<'_>,
     shared_boot: &RunHandles,
+    lines: &mut Lines,
 ) -> Result<Option<Cause>, CliError> {
     let dir = host.dir;
     let plan = dir.read_repro(&group.stem)?.plan;
@@ -249,6 +252,7 @@ fn write_trace(
     let handles = handles.with_controls(host.controls);
     let mut executor = Executor::new(subject, host.clock, host.watchdog(0)).with_handles(&handles);
     let run = executor.write_trace(plan, &path, None)?;
+    same_lines::record(lines, group, &run.report.outcome);
     let reproduced = run.signature().as_deref() == Some(group_signature(&group.signature))
         && run.report.outcome.events == group.events;
     Ok((!reproduced).then(|| Cause::find(subject, Some(&run.report.outcome))))

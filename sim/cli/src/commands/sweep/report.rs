@@ -7,6 +7,7 @@ use super::output::{
     coverage_gaps, has_denied_warning, has_unmet_expectations, lacks_expected_violation,
     sweep_exit_code,
 };
+use super::same_lines::{self, Lines};
 use super::shrinking::Variants;
 use super::test::Test;
 use crate::host::console::{Console, OutputStyle};
@@ -51,6 +52,7 @@ pub(super) struct ReportOptions<'a> {
     /// The number of faults in each shrunk run, including dropped messages, by file stem.
     pub(super) faults: BTreeMap<String, u64>,
     pub(super) variants: Variants,
+    pub(super) lines: Lines,
     /// The result, if the sweep is that of `squall test`.
     pub(super) test: Option<TestResult>,
 }
@@ -68,8 +70,19 @@ impl<'a> ReportOptions<'a> {
             obstacles: BTreeMap::new(),
             faults: BTreeMap::new(),
             variants: Variants::new(),
+            lines: Lines::new(),
             test: None,
         }
+    }
+
+    /// Orders the findings by their source lines, and stores those in the result of a test.
+    pub(super) fn gather_same_lines(&mut self, summary: &mut Summary) {
+        if let Some(test) = &mut self.test {
+            test.lines.append(&mut self.lines);
+            self.lines.clone_from(&test.lines);
+            same_lines::gather(&self.lines, &mut test.warnings);
+        }
+        same_lines::gather(&self.lines, &mut summary.groups);
     }
 
     fn variants_of(&self, group: &Finding) -> impl Iterator<Item = &Finding> {
@@ -117,6 +130,14 @@ pub(super) fn print_sweep_report(
         lines.extend(covered.iter().map(|line| format!("  {line}")));
     }
     for (index, group) in summary.groups.iter().enumerate() {
+        let (before, file) =
+            (Vec::from_iter(&summary.groups[..index]), plan_file_path(group, options.out));
+        if let Some(short) =
+            same_lines::format_repeated(&options.lines, &before, (group, &file), paint)
+        {
+            lines.extend(short);
+            continue;
+        }
         lines.extend(format_group(index, group, options.faults.get(&group.stem).copied(), paint));
         for variant in options.variants_of(group) {
             let (runs, file) =
@@ -422,6 +443,12 @@ fn format_next_commands(
             } else {
                 ("smaller", "shrink")
             };
+            if verb == "verify" {
+                lines.push(line(
+                    "issue",
+                    &format!("{program} export {file} --format markdown{flags}"),
+                ));
+            }
             lines.push(line(name, &format!("{program} {verb} {file}{flags}")));
         }
         let dir = shell_quote_path(options.out);
@@ -502,6 +529,7 @@ fn group_json(
         "varied": group.varied.iter().cloned().collect::<BTreeMap<_, _>>(),
         "events": group.events,
         "sentence": group.sentence,
+        "lines": options.lines.get(&group.stem).map_or(&[][..], Vec::as_slice),
         "file": plan_file_path(group, options.out),
         "shrunk": group.shrunk,
         "again": format_rerun_command(summary, group, options, &console.program),

@@ -6,6 +6,7 @@
 use super::DeclaredWorkload;
 use super::call::{Arg, Args, Call, CallResult, call_of};
 use crate::client::Outcome;
+use crate::config::expand;
 use crate::preview;
 use crate::workloads::model::{Answer, WorkloadModel};
 use serde_json::{Value, json};
@@ -161,6 +162,31 @@ impl DeclaredWorkload {
         }
         record.attempts += 1;
         Attempt::Send(record.args())
+    }
+
+    /// Returns a call's request line. The values of the session are credentials, so only their
+    /// names are shown.
+    pub(crate) fn describe_request(&self, record: &Record) -> String {
+        let (name, args) = (&record.call.name, record.args());
+        let line = expand(self.declarations[name].line(), &mut |name| {
+            args.get(name).map_or(format!("{{{name}}}"), super::escape_url)
+        });
+        match &*line {
+            _ if self.is_step(name) => name.clone(),
+            "" => preview::shorten(&record.call.to_string()),
+            _ => line,
+        }
+    }
+
+    /// Describes the latest call of each client, if it has had no response.
+    pub(crate) fn list_open_requests(&self) -> Vec<String> {
+        const RECENT_MAX: usize = 256;
+        let (journal, mut latest) = (self.journal.borrow(), VecMap::new());
+        for record in journal.records.iter().rev().take(RECENT_MAX) {
+            latest.entry(record.process.client).or_insert(record);
+        }
+        let open = latest.values().filter(|record| record.end.is_none() && record.status == 0);
+        open.map(|record| self.describe_request(record)).collect()
     }
 
     /// Ends the attempt of a call that has turned out to be impossible to send.

@@ -2,7 +2,7 @@
 
 use super::DeclaredWorkload;
 use super::call::{Arg, Call, model_name};
-use crate::config::{Argument, expand};
+use crate::config::{Argument, fill_text};
 use crate::server::Service;
 use crate::workloads::generator::Draft;
 use crate::workloads::model::Operation;
@@ -63,16 +63,6 @@ fn draw_integer(random: &mut Stream, low: i64, high: i64) -> i64 {
 
 /// The placeholders of a `text` argument.
 pub(super) const TEXT_PLACEHOLDERS: [&str; 3] = ["number", "letters", "uuid"];
-
-fn fill_text(pattern: &str, number: u64) -> String {
-    expand(pattern, &mut |name| match name {
-        "letters" => {
-            (0..7).map(|place| char::from(b'a' + (number / 26_u64.pow(place) % 26) as u8)).collect()
-        }
-        "uuid" => format!("00000000-0000-4000-8000-{number:012x}"),
-        _ => number.to_string(),
-    })
-}
 
 /// Returns a value of an argument for the trial of an API description. `number` makes it unique.
 pub(crate) fn example_value(argument: &Argument, number: u64) -> Value {

@@ -66,8 +66,7 @@ fn render_comparison(comparison: &Comparison, width: usize, height: usize) -> Ve
     let room = height.saturating_sub(differences.len()).max(2);
     if steps.len() > room {
         let omitted = steps.len() - room + 1;
-        steps
-            .splice(1..=omitted, [format!("({omitted} earlier steps; Tab to this panel, then z)")]);
+        steps.splice(1..=omitted, [format!("({omitted} earlier lines; x shows all)")]);
     }
     let differences = differences.into_iter().map(|line| vec![(line, TextStyle::Violation)]);
     steps.into_iter().map(|line| vec![plain_span(line)]).chain(differences).collect()

@@ -5,6 +5,7 @@ mod bound;
 mod browser;
 mod canvas;
 mod diagram;
+mod experiment;
 mod history;
 mod lanes;
 mod logs;
@@ -50,6 +51,10 @@ pub(crate) fn render_scene(scene: &RenderContext<'_>, size: (u16, u16), theme: T
     render_screen(size, theme, &|canvas| {
         if scene.view.help.is_some() {
             draw_help_screen(canvas, scene);
+        } else if let Some(pane) = &scene.panes.experiment {
+            draw_title_bar(canvas, scene);
+            experiment::draw_experiment(canvas, scene, pane);
+            draw_status_line(canvas, scene);
         } else if let Some(pane) = &scene.panes.logs {
             draw_log_layout(canvas, scene, pane);
         } else if scene.view.alone {
@@ -136,7 +141,9 @@ pub(crate) fn handle_click(
 ) -> bool {
     let (width, height) = size;
     let scene = RenderContext { recording, view, panes };
-    if panes.logs.is_none()
+    if panes.experiment.is_some() {
+        return false;
+    } else if panes.logs.is_none()
         && let Some(panel) = panel_tab_at(&scene, size, (x, y))
     {
         view.panel = panel;
@@ -234,6 +241,9 @@ fn draw_status_line(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>) {
         (None, Some(count), _) => (count, TextStyle::Bold),
         (None, None, Some(remark)) => (remark.clone(), TextStyle::Bold),
         (None, None, None) => match &scene.panes.logs {
+            _ if scene.panes.experiment.is_some() => {
+                (experiment::HINTS.to_string(), TextStyle::Dim)
+            }
             Some(pane) => logs::format_status(pane),
             None if scene.recording.has_programs() => {
                 let own = "L logs  p packets  ";

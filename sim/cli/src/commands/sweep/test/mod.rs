@@ -157,6 +157,7 @@ impl Test {
             (result.excused, result.failed) = (summary.excused, summary.failed);
             result.notes = summary.notes;
         }
+        result.lines.clone_from(&state.lines);
         self.inventory.complete(&mut result.coverage, seeds);
         result.seeds = state.seeds.as_ref().map_or(0, |seeds| seeds.history.count);
         for Warning { finding, .. } in &state.warnings {

@@ -1,6 +1,7 @@
 //! Formats the parts of a test's report that a sweep lacks.
 
 use crate::commands::sweep::pairs::{format_facts, format_notes, format_screened};
+use crate::commands::sweep::same_lines::format_repeated;
 use crate::host::console::OutputStyle;
 use crate::host::exit::Exit;
 use crate::ops::test_result::{TestResult, warning_file};
@@ -30,13 +31,21 @@ impl TestResult {
 
     /// Formats the warnings, numbered after the groups of failures.
     fn format_warnings(&self, summary: &Summary, out: &str, paint: OutputStyle) -> Vec<String> {
-        let mut lines = Vec::new();
-        for (number, warning) in (summary.groups.len() + 1..).zip(&self.warnings) {
+        let (mut lines, all) =
+            (Vec::new(), Vec::from_iter(summary.groups.iter().chain(&self.warnings)));
+        for (index, warning) in (summary.groups.len()..).zip(&self.warnings) {
+            let (number, file) =
+                (index + 1, format!("{}/{}", out.trim_end_matches('/'), warning_file(warning)));
+            if let Some(short) =
+                format_repeated(&self.lines, &all[..index], (warning, &file), paint)
+            {
+                lines.extend(short);
+                continue;
+            }
             let level = if warning.known { "known warning" } else { "warning" };
             let (signature, runs) = (&warning.signature, format_count(warning.runs, "run"));
             lines.push(format!("{number:>3}  {}, {level} · {runs}", paint.warning(signature)));
             lines.extend(paint.wrap_message(&warning.sentence, 5));
-            let file = format!("{}/{}", out.trim_end_matches('/'), warning_file(warning));
             lines.push(format!("     {}", paint.dim(&shell_quote_path(&file))));
         }
         lines

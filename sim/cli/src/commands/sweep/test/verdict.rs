@@ -239,6 +239,7 @@ impl TestResult {
                 None => self.warnings.push(warning.clone()),
             }
         }
+        self.lines.extend(other.lines.clone());
         self.notes.extend(other.notes.iter().cloned());
         for (field, operations) in &other.failed {
             self.failed.entry(field.clone()).or_default().extend(operations.iter().cloned());

@@ -1,4 +1,10 @@
-//! `squall export`: converts a run to the file formats of other tools.
+//! `squall export`: converts a run to the file formats of other tools, and a finding to a script or
+//! an issue.
+
+mod credentials;
+mod curl;
+mod markdown;
+mod python;
 
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
@@ -7,6 +13,7 @@ use crate::host::paths::{HostPaths, RedactingWriter};
 use crate::ops::recording::{LoadedRun, load_run, resolve_event_id};
 use crate::options::{SourceArgs, heading};
 use clap::ValueEnum;
+use squall_experiments::recipe::Recipe;
 use squall_replay::{Format, Recording};
 use std::io::Write;
 
@@ -31,6 +38,10 @@ pub(crate) struct ExportArgs {
 /// The output formats of `squall export`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum ExportFormat {
+    /// The text of an issue: steps with curl, results, statements and source lines.
+    Markdown,
+    /// A script that races the requests of a finding against a real service.
+    Python,
     /// JSON Lines: one object per event.
     Jsonl,
     /// ShiViz: a log with vector clocks.
@@ -55,6 +66,10 @@ pub(crate) fn export(
     if options.unchecked && options.format != ExportFormat::JepsenEdn {
         return Err(CliError::Usage("--unchecked applies only to --format jepsen-edn".to_string()));
     }
+    let is_finding = matches!(options.format, ExportFormat::Markdown | ExportFormat::Python);
+    if is_finding && options.at.is_some() {
+        return Err(CliError::Usage("--at applies only to formats that have events".to_string()));
+    }
     recording.hide_captured_values();
     // For real programs, default to the story's focus event instead of the violation. An outage
     // becomes a violation only when its time limit expires, long after its cause.
@@ -66,6 +81,9 @@ pub(crate) fn export(
         _ => recording.violation().map_or(recording.last_event_id(), |violation| violation.event),
     };
     let format = match options.format {
+        ExportFormat::Markdown | ExportFormat::Python => {
+            return export_finding(&recording, options, console);
+        }
         ExportFormat::Jsonl => Format::JsonLines,
         ExportFormat::Shiviz => Format::Shiviz,
         ExportFormat::Perfetto => Format::Perfetto,
@@ -79,6 +97,45 @@ pub(crate) fn export(
     let mut out = RedactingWriter::new(console.out, &paths);
     squall_replay::export(&recording, format, at, &mut out)?;
     out.flush()?;
+    Ok(Exit::Fine)
+}
+
+fn export_finding(
+    recording: &Recording,
+    options: &ExportArgs,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let source = &options.source.source;
+    let Some(violation) = recording.violation().cloned() else {
+        return Err(CliError::Usage(format!(
+            "{source}: expected a run with a violation; after a fix, export the repro's .trace file"
+        )));
+    };
+    let comparison = recording.outcome.stats.observations().comparison.unwrap_or_default();
+    let field = comparison.differences.first().map(|[field, ..]| field.as_str());
+    let mut recipe = Recipe::of_plan(&recording.header.plan, field);
+    let credentials = recipe.as_mut().map(credentials::extract).unwrap_or_default();
+    let paths = HostPaths::new(console).with_inputs([recording.header.plan.name.as_str()]);
+    if options.format == ExportFormat::Markdown {
+        let recipe = recipe.as_ref().map(|recipe| (recipe, &credentials));
+        let redact = &|text: &str| paths.redact(text);
+        console.print(&markdown::write_issue(recording, &violation, recipe, redact))?;
+        return Ok(Exit::Fine);
+    }
+    let refuse = |obstacle: &str| {
+        CliError::Usage(format!(
+            "{source}: no script can show this failure, because {obstacle}; --format markdown describes it"
+        ))
+    };
+    let recipe = recipe.ok_or_else(|| refuse("it is not from a pair or a burst of requests"))?;
+    if let Some(obstacle) = python::find_obstacle(&recipe) {
+        return Err(refuse(&obstacle));
+    }
+    console.print(&python::write_script(
+        &recipe,
+        &credentials,
+        &paths.redact(&violation.sentence),
+    ))?;
     Ok(Exit::Fine)
 }
 

@@ -1,0 +1,77 @@
+//! Tests how a race is explained, and the scripts and issues that are exported from it.
+
+use super::Project;
+use super::comparisons::{STOCK, project};
+use std::fs;
+use std::process::Command;
+
+const FIRST_RACE: &str = "pairs it.toml --jobs 1 --no-shrink --stop-after";
+const PYTHON_SHOP: &str = r#"["python3", "-S", "stock.py", "shop"]"#;
+
+fn find_repro(output: &str) -> &str {
+    output.split_whitespace().find(|word| word.ends_with(".json")).expect("a repro is named")
+}
+
+/// Returns a project whose shop is compiled from `source`.
+fn compile(file: &str, source: &str, command: &[&str], scenario: &str) -> Project {
+    let project = project(&file.replace('.', "-"), &scenario.replace(PYTHON_SHOP, "['./shop']"));
+    fs::write(project.0.join(file), source).expect("cannot write the source");
+    let mut build = Command::new(command[0]);
+    build.args(&command[1..]).args(["-o", "shop", file]).env("CGO_ENABLED", "0");
+    assert!(build.current_dir(&project.0).status().expect("the compiler starts").success());
+    project
+}
+
+/// The exported script runs as a final check, so that its timing is the same on every host.
+pub(crate) fn exported_script_shows_the_race_until_it_is_fixed() {
+    let project = Project::new("gift-cards", "");
+    let scenario = project.expect("describe programs/gift-cards --toml", 0, &[]);
+    fs::write(project.0.join("it.toml"), &scenario).expect("cannot write the scenario");
+    let message = [
+        "has 70 in `/balance`, but the nearest sequential run, A then B, has 40.",
+        "wrote `cards.db` between",
+        "of the table `cards` has 70 in `balance`",
+    ];
+    let output = project.expect(&format!("{FIRST_RACE} 1"), 1, &message);
+    let trace = find_repro(&output).replace(".json", ".trace");
+    let issue = [
+        "send A POST \"${URL}/cards/${create_id}/payments\" &",
+        "| `show/balance` | `40` | `70` |",
+    ];
+    project.expect(&format!("export {trace} --format markdown"), 0, &issue);
+    let screen = ["* on shop1: write to cards.db", "show/balance | 70 | 40"];
+    project.expect(&format!("replay {trace} --headless --size 80x24"), 0, &screen);
+
+    let script = project.expect(&format!("export {trace} --format python"), 0, &["def main("]);
+    fs::write(project.0.join("race.py"), script).expect("cannot write the script");
+    let check = "[[config.final_checks]]\nname = 'race'\non = 'shop'\n\
+                 command = ['python3', '-S', 'race.py', 'http://shop:8080', '--tries', '4']";
+    fs::write(project.0.join("it.toml"), scenario + check).expect("cannot write the scenario");
+    let run = "run it.toml --seed 1 --logs";
+    project.expect(run, 1, &["show has 70, and in sequence 40", "status 1"]);
+    let fixed = format!("{run} --set config.programs.shop.environment.FIXED=1");
+    project.expect(&fixed, 0, &["saw the difference in 0 of 4 races"]);
+}
+
+pub(crate) fn races_at_the_same_lines_of_go_are_shown_together() {
+    let scenario = format!("{STOCK}operations.buy.http = 'POST /purchases'\n");
+    let project = compile("orders.go", include_str!("orders.go"), &["go", "build"], &scenario);
+    let texts = [
+        "wrote `/stock` on store1 (orders.go:23) between",
+        "GET (orders.go:19) and its PUT (orders.go:23).",
+        "2 at the same lines as 1: article/stock, after",
+    ];
+    project.expect(&format!("{FIRST_RACE} 2"), 1, &texts);
+    let run = "run it.toml --seed 1 --set config.start=ready --set cluster.clients=1 \
+               --set workload.operations=6";
+    let scenario = scenario.replace(PYTHON_SHOP, "['./shop']").replace("/purchases", "/panic");
+    fs::write(project.0.join("it.toml"), scenario).expect("cannot write the scenario");
+    project.expect(run, 0, &["no such article, at orders.go:21, during `POST /panic`"]);
+}
+
+pub(crate) fn race_in_c_has_the_lines_of_its_debug_information() {
+    let project = compile("orders.c", include_str!("orders.c"), &["cc", "-g"], STOCK);
+    let texts =
+        ["wrote `stock` (orders.c:15) between", "read (orders.c:12) and its write (orders.c:15)."];
+    project.expect(&format!("{FIRST_RACE} 1"), 1, &texts);
+}

@@ -1,0 +1,48 @@
+//! Shows the findings together whose races are at the same source lines. Each remains a finding of
+//! its own, with its own repro and its own entry in a baseline.
+
+use crate::host::console::OutputStyle;
+use crate::output::formatting::{shell_quote_path, to_single_line};
+use squall_engine::run::Outcome;
+use squall_explore::sweep::Finding;
+use squall_replay::comparison::list_colliding_lines;
+use std::collections::BTreeMap;
+
+/// The source lines of the colliding steps, by the stem of each finding that has any.
+pub(super) type Lines = BTreeMap<String, Vec<String>>;
+
+pub(super) fn record(lines: &mut Lines, finding: &Finding, outcome: &Outcome) {
+    let own = list_colliding_lines(&outcome.stats.observations().comparison.unwrap_or_default());
+    if !own.is_empty() {
+        lines.insert(finding.stem.clone(), own);
+    }
+}
+
+/// Returns the index of the first of `all` that has the lines of `finding`, and is as new.
+fn find_first(lines: &Lines, all: &[&Finding], finding: &Finding) -> Option<usize> {
+    let own = lines.get(&finding.stem)?;
+    all.iter().position(|other| lines.get(&other.stem) == Some(own) && other.known == finding.known)
+}
+
+/// Moves each finding behind the first one with the same lines.
+pub(super) fn gather(lines: &Lines, findings: &mut Vec<Finding>) {
+    let all = Vec::from_iter(findings.iter());
+    let mut order = Vec::from_iter(0..all.len());
+    order.sort_by_key(|index| find_first(lines, &all, all[*index]).unwrap_or(*index));
+    *findings = order.into_iter().map(|index| all[index].clone()).collect();
+}
+
+/// Formats a finding in short, if one of those `before` it has the same lines. `file` is its repro.
+pub(super) fn format_repeated(
+    lines: &Lines,
+    before: &[&Finding],
+    (finding, file): (&Finding, &str),
+    paint: OutputStyle,
+) -> Option<Vec<String>> {
+    let (number, first) = (before.len() + 1, find_first(lines, before, finding)? + 1);
+    let cause = to_single_line(finding.cause.as_deref().unwrap_or(&finding.signature));
+    Some(vec![
+        format!("{number:>3}  at the same lines as {first}: {cause}"),
+        format!("     {}", paint.dim(&shell_quote_path(file))),
+    ])
+}
