@@ -53,7 +53,8 @@ fn help_by_command() -> BTreeMap<String, String> {
             nested.map(|nested| run_squall(here, &[name, nested, "--help"])).collect();
         (name.to_string(), own + &nested)
     };
-    listed_commands(&run_squall(here, &["--help"])).map(help_of).collect()
+    // `--help` omits the command for benchmarks.
+    listed_commands(&run_squall(here, &["--help"])).chain(["bench"]).map(help_of).collect()
 }
 
 fn listed_commands(help: &str) -> impl Iterator<Item = &str> {

@@ -122,6 +122,25 @@ impl<'a> Access<'a> {
         own.writes.intersection(&other.reads).chain(own.reads.intersection(&other.writes))
     }
 
+    /// Lists the parameters of a statement, and the literals that follow an equals sign.
+    fn list_values(&self) -> Vec<&[u8]> {
+        let Some(call) = &self.step.call else { return Vec::new() };
+        let is_end = |character: char| character.is_whitespace() || ",)".contains(character);
+        let literals =
+            call.statement.split("= ").skip(1).filter_map(|text| text.split(is_end).next());
+        let literals = literals.filter(|text| !text.starts_with(['$', '?']));
+        let parameters = call.arguments.iter().flatten().map(|value| &value.bytes[..]);
+        parameters.chain(literals.map(|text| text.trim_matches('\'').as_bytes())).collect()
+    }
+
+    /// Returns true if both steps have an equal value, which suggests that they use one row.
+    fn shares_value(&self, other: &Access<'_>) -> bool {
+        let theirs = other.list_values();
+        self.list_values()
+            .iter()
+            .any(|value| !matches!(*value, b"true" | b"false") && theirs.contains(value))
+    }
+
     fn describe_line(&self) -> String {
         self.step.lines.first().map(|line| format!(" ({line})")).unwrap_or_default()
     }
@@ -188,6 +207,7 @@ impl Race<'_> {
             !first.writes(),
             rows.differs(resource),
             last.usage.writes.contains(*resource),
+            first.shares_value(between),
             std::cmp::Reverse(last.visible - first.visible),
             between.visible,
         )

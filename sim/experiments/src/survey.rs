@@ -16,7 +16,9 @@ use std::collections::BTreeSet;
 
 pub(crate) const NAME: Name = Name { key: "surveys", noun: "single request" };
 pub(crate) const POINTS_MAX: usize = 20;
-/// A hold before a file lock falls between two transactions of an embedded database.
+/// A hold before a file lock falls between two transactions of an embedded database. SQLite takes
+/// such a lock under a mutex, which then also blocks the other requests of its process. So the better
+/// hold is at the write that follows, while others can still read the old data.
 const LOCKS: [&str; 2] = ["fcntl", "flock"];
 /// The syscalls that change a file or make it durable.
 const WRITES: [&str; 13] = [
@@ -44,7 +46,8 @@ pub(crate) struct Survey {
     pub(crate) changed: BTreeSet<String>,
     /// Calls come before file operations, and later ones first: writes follow checks.
     pub(crate) points: Vec<Point>,
-    /// The file locks before the last write, later ones first. Only holds use them.
+    /// The first write after each file lock, and then the locks before the last write, later ones
+    /// first. Only holds use them.
     pub(crate) locks: Vec<Point>,
     /// The nodes that get the request or its calls.
     pub(crate) nodes: BTreeSet<String>,
@@ -102,6 +105,7 @@ impl Survey {
     pub(crate) fn of_steps(steps: &[Step]) -> Survey {
         let (mut calls, mut writes, mut nodes) = (Vec::new(), Vec::new(), BTreeSet::new());
         let (mut locks, mut later_locks, mut previous) = (Vec::new(), Vec::new(), None);
+        let mut first_writes = Vec::new();
         for step in steps {
             let syscall = step.syscall.as_deref();
             match syscall {
@@ -113,6 +117,9 @@ impl Survey {
                 }
                 Some(name) if WRITES.contains(&name) && syscall != previous => {
                     writes.extend(step.point.clone());
+                    if !later_locks.is_empty() {
+                        first_writes.extend(step.point.clone());
+                    }
                     locks.append(&mut later_locks);
                 }
                 Some(name) if LOCKS.contains(&name) => later_locks.extend(step.point.clone()),
@@ -121,8 +128,8 @@ impl Survey {
             previous = syscall;
         }
         let points = writes.into_iter().chain(calls).rev().take(POINTS_MAX).collect();
-        locks.reverse();
-        locks.truncate(POINTS_MAX / 2);
+        let latest = |all: Vec<Point>| all.into_iter().rev().take(POINTS_MAX / 2);
+        let locks = latest(first_writes).chain(latest(locks)).collect();
         let mut survey = Survey { points, locks, nodes, ..Survey::default() };
         let mut accesses = conflicts::list_accesses(steps);
         conflicts::trim(&mut accesses, &survey.list_holds());
@@ -149,6 +156,7 @@ impl Survey {
     pub(crate) fn list_holds(&self) -> Vec<Point> {
         let call_count = self.points.partition_point(|point| matches!(point, Point::Call(_)));
         let (calls, writes) = self.points.split_at(call_count);
-        [calls, &self.locks, writes].concat()
+        let other_writes = writes.iter().filter(|point| !self.locks.contains(point));
+        calls.iter().chain(&self.locks).chain(other_writes).cloned().collect()
     }
 }

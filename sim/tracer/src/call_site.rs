@@ -1,6 +1,8 @@
 //! Where in a program's own code a send or a file operation comes from. Like frames, this must
 //! never enter a digest or a fingerprint.
 
+#![allow(missing_docs, reason = "the items are public only for the other crates of squall")]
+
 use serde::{Deserialize, Serialize};
 
 /// A send or a file operation, with the code that may have caused it.

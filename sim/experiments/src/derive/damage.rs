@@ -7,7 +7,11 @@ use super::progress::{Omission, Task};
 use super::trial::{ApiTrial, Stop};
 use squall_config::api::{Endpoint, to_unused};
 use squall_config::programs::{ACCOUNT, Argument, Declaration};
+use squall_engine::units::Span;
 
+/// The pause before a failed login is repeated. The trial logs in after each write, which can
+/// exhaust a limit on the logins in a minute.
+const RATE_LIMIT_PAUSE: Span = Span::secs(61);
 /// How many creations must fail to show that an operation has stopped all writes.
 const PROBES: usize = 2;
 /// The argument that replaces `{account}` where a step of the session is repeated.
@@ -25,7 +29,10 @@ impl ApiTrial<'_> {
     ) -> Result<(), Stop> {
         let mut problem = caller.system.failure();
         if problem.is_none() && has_succeeded && (!request.is_get() || !request.fails.is_empty()) {
-            problem = self.log_in(caller, false).err();
+            problem = self.log_in(caller, false).err().and_then(|_| {
+                caller.wait(RATE_LIMIT_PAUSE);
+                self.log_in(caller, false).err()
+            });
             problem = problem.or_else(|| self.probe_creations(caller, name, request));
         }
         let Some(problem) = caller.system.failure().or(problem) else { return Ok(()) };

@@ -111,6 +111,9 @@ pub(crate) fn derive(
     {
         return Err(locate("an API description needs `client = \"http\"`".to_string()));
     }
+    if let Some(message) = crate::validate::commands::check_start(&config) {
+        return Err(document.error_at(&["config", "start"], message.to_string()));
+    }
     config.operations.retain(|_, it| !it.skip);
     let directory = Path::new(document.name()).parent().unwrap_or(Path::new(""));
     let descriptions = check_sources(&config, directory).map_err(locate)?;

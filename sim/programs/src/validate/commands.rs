@@ -7,14 +7,19 @@ use crate::process::placeholders;
 use squall::engine::scenario::{Roster, Scenario};
 use squall::sorted::VecSet;
 
+/// Returns why `config.start` does not fit the scenario's tests.
+pub(crate) fn check_start(config: &Config) -> Option<&'static str> {
+    (config.has_tests() && config.start == Start::Boot)
+        .then_some("a `test` must pass before the faults, so it needs `start = \"ready\"`")
+}
+
 pub(crate) fn validate(
     scenario: &Scenario,
     config: &Config,
     roster: &Roster,
 ) -> Result<(), InvalidSetting> {
     crate::base::address::validate(config, roster)?;
-    if config.has_tests() && config.start == Start::Boot {
-        let message = "a `test` must pass before the faults, so it needs `start = \"ready\"`";
+    if let Some(message) = check_start(config) {
         return invalid(&["config", "start"], message);
     }
     let mut used_kinds = VecSet::new();

@@ -1,6 +1,6 @@
 //! Checks that a scenario can be run with its programs.
 
-mod commands;
+pub(crate) mod commands;
 
 pub(crate) use commands::validate as validate_commands;
 

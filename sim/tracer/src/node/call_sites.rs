@@ -10,7 +10,7 @@ use crate::ipc::{CallSite, CallTarget, Caller, FileAccess};
 use crate::ptrace::Ptr;
 use crate::stack::{Client, ProcessCode};
 use crate::storage::OpenFile;
-use crate::syscall::Fd;
+use crate::syscall::{Fd, RecordLock};
 
 /// How many syscalls of one request to the node are listed.
 const SITES_MAX: usize = 2_000;
@@ -67,8 +67,8 @@ impl Node {
             | libc::SYS_sendto
             | libc::SYS_sendmsg => Some(FileAccess::Write),
             libc::SYS_fcntl if LOCKS.contains(&(call.arguments[1] as i32)) => {
-                let kind: i16 = self.threads[&tid].tracee.read(Ptr::new(call.arguments[2])).ok()?;
-                (i32::from(kind) == libc::F_RDLCK).then_some(FileAccess::ReadLock)
+                let lock: Ptr<RecordLock> = Ptr::new(call.arguments[2]);
+                self.threads[&tid].tracee.read(lock).ok()?.classify_for_sqlite()
             }
             _ => None,
         }

@@ -4,12 +4,13 @@
 
 use super::{Action, Context, Fd, Handled, fail, ok};
 use crate::arch::Call;
+use crate::ipc::FileAccess;
 use crate::node::{HostLock, Interruption, LockOwner, Tid, Wait, WaitKey};
 use crate::ptrace::{Failure, Ptr, plain_struct};
 use crate::storage::FileKey;
 use rustix::fs::{FileType, OFlags, fcntl_getfl, fstat, tell};
 use rustix::io::Errno;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
@@ -20,8 +21,27 @@ const SQLITE_LOCK_BYTES: Range<i64> = 0x4000_0000..0x4000_0200;
 
 plain_struct! {
     /// `struct flock`.
-    pub(super) struct RecordLock {
+    pub(crate) struct RecordLock {
         kind: i16, whence: i16, unused: i32, start: i64, length: i64, pid: i32, padding: i32,
+    }
+}
+
+impl RecordLock {
+    /// Recognises the locks with which SQLite begins any transaction, and ends one that writes. A
+    /// write that changes no byte makes no other syscall.
+    pub(crate) fn classify_for_sqlite(self) -> Option<FileAccess> {
+        const PENDING_BYTE: i64 = SQLITE_LOCK_BYTES.start;
+        const WAL_WRITER: i64 = 120;
+        const WAL_READERS: RangeInclusive<i64> = 123..=127;
+        match (i32::from(self.kind), self.start, self.length) {
+            (libc::F_RDLCK, start, 1) if start == PENDING_BYTE || WAL_READERS.contains(&start) => {
+                Some(FileAccess::ReadLock)
+            }
+            (libc::F_UNLCK, PENDING_BYTE, 2) | (libc::F_UNLCK, WAL_WRITER, 1) => {
+                Some(FileAccess::Write)
+            }
+            _ => None,
+        }
     }
 }
 

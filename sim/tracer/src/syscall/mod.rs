@@ -40,6 +40,7 @@ pub(crate) use diagnostics::ReportFiles;
 pub(crate) use fs::{Closing, HeldFile, OpenMapping, close_after_exit, close_unmapped};
 pub(crate) use futex::wake_after_exit;
 pub(crate) use go_runtime::GoMonitor;
+pub(crate) use lock::RecordLock;
 pub(crate) use open_files::{capped_open_files, translates_limit};
 
 use crate::arch::Call;

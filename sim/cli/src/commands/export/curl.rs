@@ -38,7 +38,7 @@ fn to_identifier(text: &str) -> String {
 
 /// Returns the variable of a value of the session. Its prefix keeps it apart from `PATH` and others.
 fn to_session_variable(name: &str) -> String {
-    format!("session_{}", to_identifier(name))
+    format!("login_{}", to_identifier(name))
 }
 
 fn mark(variable: &str) -> String {

@@ -253,7 +253,7 @@ impl Request {
         if let Some(boundary) = headers.boundary() {
             let parts = self.add_parts(body, boundary);
             if parts.is_empty() {
-                self.problem = Some("the recording lacks its body, as Playwright's do for a file");
+                self.problem = Some("Playwright omits a body with a file; record it without one");
             }
             return Body::Multipart(parts);
         } else if mentions(&media_type, "grpc proto") && !media_type.ends_with("json") {

@@ -158,7 +158,7 @@ fn report_says_what_is_left_out_and_stores_nothing_of_it() {
           read back: nothing, so only experiments can notice lost writes
           not read back: post-lists
           failed creation: post-files
-            problem:  the recording lacks its body, as Playwright's do for a file
+            problem:  Playwright omits a body with a file; record it without one
             blocks:   delete-files-id
           never succeeded: patch-tasks-77 (PATCH /tasks/77; args: title): 404 null
           left out: the requests to other hosts (1)
