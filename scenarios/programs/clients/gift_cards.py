@@ -3,6 +3,7 @@
 import json
 import os
 import sqlite3
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 PRICE = 30
@@ -21,6 +22,7 @@ def handle(database: sqlite3.Connection, method: str, path: list[str]) -> tuple[
         return 200, {"balance": row[0]}
     if row[0] < PRICE:
         return 402, {}
+    time.sleep(0.005)  # This stands for a call to a payment provider.
     database.execute("UPDATE cards SET balance = ? WHERE id = ?", [row[0] - PRICE, card])
     return 200, {}
 

@@ -511,9 +511,9 @@ class Pair:
 
     def check_sensitivity(self) -> None:
         both, *others = [expected or {} for expected in self.expected]
-        is_exact = any(name.endswith(" has") and both[name] != "nothing" for name in both)
+        has_effect = any(value not in ("nothing", "+0") for value in both.values())
         differs = any(other.get(name, both[name]) != both[name] for other in others for name in both)
-        if READS and not (is_exact or differs):
+        if READS and not (has_effect or differs):
             raise CannotTest(f"{FIELD!r} in {READ!r} is missing, or differs in every round")
 
     def compare(self, actual: dict[str, Response], seen: dict[str, str]) -> str | None:

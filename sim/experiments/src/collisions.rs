@@ -6,6 +6,7 @@ use crate::differences::{Difference, shorten};
 use crate::traffic::{Call, Status};
 use crate::verdict::letter;
 use crate::{Step, Tables, rows, sql};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 /// How many of the last steps that use data are searched.
@@ -208,7 +209,10 @@ impl Race<'_> {
             rows.differs(resource),
             last.usage.writes.contains(*resource),
             first.shares_value(between),
-            std::cmp::Reverse(last.visible - first.visible),
+            first.usage.verb == "SELECT",
+            // The later writes of a request usually follow from its first.
+            Reverse(last.executed),
+            Reverse(last.visible - first.visible),
             between.visible,
         )
     }

@@ -63,10 +63,10 @@ pub(crate) fn races_at_the_same_lines_of_go_are_shown_together() {
     ];
     project.expect(&format!("{FIRST_RACE} 2"), 1, &texts);
     let run = "run it.toml --seed 1 --set config.start=ready --set cluster.clients=1 \
-               --set workload.operations=6";
+               --set workload.operations=3 --set workload.mix={buy=1}";
     let scenario = scenario.replace(PYTHON_SHOP, "['./shop']").replace("/purchases", "/panic");
     fs::write(project.0.join("it.toml"), scenario).expect("cannot write the scenario");
-    project.expect(run, 0, &["no such article, at orders.go:21, during `POST /panic`"]);
+    project.expect(run, 1, &["no such article, at orders.go:21, during `POST /panic`"]);
 }
 
 pub(crate) fn race_in_c_has_the_lines_of_its_debug_information() {
