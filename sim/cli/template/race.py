@@ -486,6 +486,8 @@ class Pair:
 
     def prepare(self) -> None:
         self.client.begin_round()
+        # The read may need an id that the service has from the start.
+        self.client.send_all([own for own in SETUP if own.line.startswith("GET ") and not own.args])
         self.before = read_field(self.client, [read for read in READS if read.line == READ])
         self.client.send_all(SETUP)
 
@@ -511,7 +513,9 @@ class Pair:
 
     def check_sensitivity(self) -> None:
         both, *others = [expected or {} for expected in self.expected]
-        has_effect = any(value not in ("nothing", "+0") for value in both.values())
+        # Without a read before the round, every value counts as a change.
+        usable = [value for name, value in both.items() if self.before or name.endswith(" has")]
+        has_effect = any(value not in ("nothing", "+0") for value in usable)
         differs = any(other.get(name, both[name]) != both[name] for other in others for name in both)
         if READS and not (has_effect or differs):
             raise CannotTest(f"{FIELD!r} in {READ!r} is missing, or differs in every round")

@@ -12,8 +12,6 @@ use std::collections::BTreeSet;
 /// How many of the last steps that use data are searched.
 const ACCESSES_MAX: usize = 200;
 const SQL_VERBS: [&str; 5] = ["SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE"];
-/// The responses to a statement that has changed no row.
-const NO_ROWS: [&str; 4] = ["UPDATE 0", "DELETE 0", "INSERT 0 0", "OK 0"];
 /// The common Redis commands that only read their first argument.
 const REDIS_READS: &str = "GET MGET EXISTS TTL PTTL TYPE STRLEN HGET HMGET HGETALL HEXISTS HLEN \
     HKEYS LLEN LRANGE LINDEX SCARD SISMEMBER SMEMBERS ZCARD ZCOUNT ZSCORE ZRANGE ZRANGEBYSCORE";
@@ -100,11 +98,8 @@ impl<'a> Access<'a> {
             end.call.as_ref().is_some_and(|call| call.verb == "ROLLBACK")
                 || end.response.as_ref().is_some_and(|response| response.code == "ROLLBACK")
         };
-        let has_no_effect = step.response.as_ref().is_some_and(|response| {
-            let is_alone = step.call.as_ref().is_some_and(|call| call.preceding.is_empty());
-            response.status != Status::Succeeded
-                || is_alone && NO_ROWS.contains(&response.code.as_str())
-        });
+        let has_failed = step.response.as_ref().is_some_and(|own| own.status != Status::Succeeded);
+        let has_no_effect = has_failed || step.changes_no_row();
         if has_no_effect || end.is_none_or(is_rolled_back) {
             usage.reads.append(&mut usage.writes);
         }

@@ -8,6 +8,9 @@ use squall_engine::sim::{Comparison, StepDetail};
 
 /// How many of the last steps a verdict lists, besides those of a collision.
 const STEPS_MAX: usize = 80;
+const WRITES: [&str; 4] = ["INSERT", "UPDATE", "DELETE", "REPLACE"];
+/// The responses to a statement that has changed no row.
+const NO_ROWS: [&str; 4] = ["UPDATE 0", "DELETE 0", "INSERT 0 0", "OK 0"];
 const WHOLE_CHARS_MAX: usize = 8_000;
 
 impl Call {
@@ -31,10 +34,19 @@ impl Call {
 }
 
 impl Step {
+    pub(crate) fn changes_no_row(&self) -> bool {
+        let is_write = |call: &Call| call.preceding.is_empty() && WRITES.contains(&&*call.verb);
+        self.call.as_ref().is_some_and(is_write)
+            && self.response.as_ref().is_some_and(|own| NO_ROWS.contains(&own.code.as_str()))
+    }
+
     fn describe(&self, text: &str) -> String {
         match self.point {
             Some(Point::Call(_)) if self.is_background => {
                 format!("from {} to {}: {text}", self.caller, self.node)
+            }
+            Some(Point::Call(_)) if self.changes_no_row() => {
+                format!("to {} (no row changes): {text}", self.node)
             }
             Some(Point::Call(_)) => format!("to {}: {text}", self.node),
             Some(Point::File { .. }) => format!("on {}: {text}", self.node),

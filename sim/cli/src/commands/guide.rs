@@ -207,7 +207,8 @@ fn render_table(rows: &[&str]) -> Vec<String> {
     };
     let mut widths: Vec<usize> = (0..last).map(width).collect();
     let used = |widths: &[usize]| 2 + widths.iter().map(|width| width + 2).sum::<usize>();
-    while used(&widths) + width(last).min(MAX_COLUMN_WIDTH / 3) > WIDTH
+    let last_width = width(last).min(MAX_COLUMN_WIDTH / 3).max(longest_word(last));
+    while used(&widths) + last_width > WIDTH
         && let Some(index) = (0..last).max_by_key(|&at| (widths[at] > longest_word(at), widths[at]))
     {
         widths[index] -= 1;

@@ -71,7 +71,7 @@ fn kill_after_setup() -> Value {
 fn data_of_the_setup_must_survive_a_fault() {
     expect![[r#"
         write-lost: item, after write
-        because: A (`POST /item`) got status 200, and then `GET /items/{id}` gets status 404. The nearest sequential run, A alone, has status 200. web1 was killed after the reply. That is still so 2h later.
+        because: Data is missing: `GET /items/{id}` gets status 404, but the nearest sequential run, A alone, has status 200. A (`POST /item`) got status 200. web1 was killed after the reply. That is still so 2h later.
     "#]].assert_eq(&verdict(&forgetful::<201>(), kill_after_setup(), 1));
     assert!(verdict(&forgetful::<201>(), kill_after_setup(), 0).starts_with("partial-effect"));
 }
@@ -120,7 +120,7 @@ fn distinct_values_are_counted_across_reads() {
     let racy = tickets(&[SELECT, INCREMENT]);
     expect![[r#"
         no-serial-order: read/seat, after write+write
-        because: A (`POST /item`) got status 200 and B (`POST /item`) got status 200, and then `GET /tickets/{id}` has 1 distinct value in `/seat`. The nearest sequential run, A then B, has 2 distinct values. Both were sent at once.
+        because: `GET /tickets/{id}` has 1 distinct value in `/seat`, but the nearest sequential run, A then B, has 2 distinct values. A (`POST /item`) got status 200 and B (`POST /item`) got status 200. Both were sent at once.
         masked: read/seat
     "#]].assert_eq(&verdict(&racy, twins(), 1));
     assert!(verdict(&racy, twins(), 0).starts_with("passed"));
@@ -138,7 +138,7 @@ fn server_error_of_only_the_sequential_run_is_a_warning() {
     let service = Service::new(&[check, delete], SHOW_COUNT);
     expect![[r#"
         sequential-error: write+write
-        because: A (`POST /item`) got status 200 and B (`POST /item`) got status 200. The nearest sequential run, A then B, has status 200 and status 500. Both were sent at once.
+        because: Both requests succeeded, although in sequence one fails: A (`POST /item`) got status 200 and B (`POST /item`) got status 200, but the nearest sequential run, A then B, has status 200 and status 500. Both were sent at once.
     "#]].assert_eq(&verdict(&service, twins(), 1));
     assert!(verdict(&service, twins(), 0).starts_with("no-serial-order"));
     let decrement = statement("DECREMENT", |data, _| *data.row("count") -= 1);

@@ -104,7 +104,7 @@ impl Findings {
         declared
             .iter()
             .for_each(|it| findings.add_rounds(it, config, &timeline.describe_limit(limit)));
-        declared.iter().for_each(|it| findings.add_losses(it));
+        declared.iter().for_each(|it| findings.add_losses(it, run));
         let cluster = run.cluster();
         for (command, suite) in cluster.suites() {
             let title = format!("{} on {}", command.title, run.roster.name(command.node));
@@ -188,7 +188,7 @@ impl Findings {
     }
 
     /// Adds what the awaited read-backs show. An outage explains a failed read, so it comes first.
-    fn add_losses(&mut self, declared: &DeclaredWorkload) {
+    fn add_losses(&mut self, declared: &DeclaredWorkload, run: &Run) {
         let state = declared.read_backs.borrow();
         self.read_back_end = state.time;
         for (name, field) in state.checked.keys() {
@@ -205,9 +205,13 @@ impl Findings {
         {
             outage.failure.failure.sentence += &format!("; data may be lost too: {}", loss.message);
         }
+        let lossy = run.roster.nodes().find(|node| run.machine(*node).crash_losses.lossy > 0);
+        let power_loss = lossy.map_or(String::new(), |node| {
+            format!(" A power loss of {} has undone unsynced writes.", run.roster.name(node))
+        });
         for Loss { operation, field, reason, message, witnesses, .. } in state.losses.clone() {
             let sentence = format!(
-                "{message}; without faults, all such writes are read back. {}",
+                "{message}; without faults, all such writes are read back.{power_loss} {}",
                 describe_waiver(&operation)
             );
             let failure = PropertyFailure::new(reason, sentence).with_witnesses(witnesses);

@@ -70,7 +70,7 @@ pub(crate) struct Machine {
     pub(super) effective_faults: Vec<u32>,
     pub(crate) network: NetworkFaults,
     pub(crate) unfinished: Unfinished,
-    pub(super) crash_losses: CrashLosses,
+    pub(crate) crash_losses: CrashLosses,
     /// Whether the node has written to a disk that can lose power.
     pub(super) has_written: bool,
     /// If the node's server is a Go program: whether that has the race detector.

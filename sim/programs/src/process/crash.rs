@@ -10,6 +10,9 @@ use squall::prelude::Span;
 const MAX_LINE_AGE: u64 = Span::secs(1).as_nanos();
 /// How many characters of a line are quoted.
 const MAX_QUOTE_CHARS: usize = 200;
+/// The marks of a structured log record of the level `error` or `fatal`.
+const ERROR_LEVELS: [&str; 4] =
+    [r#""level":"error""#, r#""level":"fatal""#, "level=error", "level=fatal"];
 
 /// How strongly a line suggests a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +43,8 @@ struct CrashLine {
 #[derive(Debug, Default)]
 pub(crate) struct CrashLog {
     crash_line: Option<CrashLine>,
+    /// The time and the text of the last record with one of [`ERROR_LEVELS`].
+    last_error: Option<(u64, String)>,
     last_line: String,
     last_at: u64,
 }
@@ -51,6 +56,9 @@ impl CrashLog {
             return;
         }
         (self.last_line, self.last_at) = (preview::truncate(text, MAX_QUOTE_CHARS), at);
+        if ERROR_LEVELS.iter().any(|level| text.contains(level)) {
+            self.last_error = Some((at, preview::truncate(text, 3 * MAX_QUOTE_CHARS)));
+        }
         if let Some(crash_line) = &mut self.crash_line
             && std::mem::take(&mut crash_line.continues)
         {
@@ -88,6 +96,13 @@ impl CrashLog {
             }
         };
         explains.then_some(&crash_line.text)
+    }
+
+    /// Returns an error that was logged just before an exit at `now`, unless `quoted` has it whole.
+    /// The fields of a structured record often push its message out of a short quote.
+    pub(super) fn find_other_error(&self, now: u64, quoted: &str) -> Option<&str> {
+        let (at, text) = self.last_error.as_ref()?;
+        (now - at <= MAX_LINE_AGE && !quoted.contains(text)).then_some(text)
     }
 
     /// Returns true if the program printed more at a later time than its crash line. It may then

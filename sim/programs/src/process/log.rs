@@ -80,9 +80,13 @@ impl Log {
 
     /// Quotes the line that explains an exit at `now`, or else the last lines.
     pub(super) fn describe_output(&self, now: u64) -> String {
-        match self.crash.crash_line(now) {
+        let quoted = match self.crash.crash_line(now) {
             Some(crash_line) => format!("it printed: {crash_line}"),
             None => self.describe_tail(),
+        };
+        match self.crash.find_other_error(now, &quoted) {
+            Some(error) => format!("{quoted}; its last error: {error}"),
+            None => quoted,
         }
     }
 
@@ -137,5 +141,19 @@ mod tests {
             log.describe_command_output(5),
             "it printed: panic: on purpose; its last lines: panic: on purpose / expected 17"
         );
+    }
+
+    #[test]
+    fn error_before_the_lines_of_a_shutdown_is_quoted() {
+        let mut log = Log::default();
+        for line in ["level=error msg=no-key", "a", "b", "c"] {
+            log.push(line, 0, &BTreeMap::new());
+        }
+        let tail = "its last lines: a / b / c";
+        assert_eq!(
+            log.describe_output(0),
+            format!("{tail}; its last error: level=error msg=no-key")
+        );
+        assert_eq!(log.describe_output(2_000_000_000), tail);
     }
 }

@@ -118,7 +118,8 @@ impl Connections {
         let id = *self.ids.entry(key).or_insert_with(|| {
             let client = NodeId::client(process.client - 1);
             let id = connection_id(client, shared.next_connection_number());
-            let from = address_of(client);
+            let is_shared = shared.declared.as_ref().is_some_and(|it| it.shares_address());
+            let from = address_of(if is_shared { NodeId::client(0) } else { client });
             inputs.push(Input::Client(id, ClientAction::Connect { from, port }));
             id
         });

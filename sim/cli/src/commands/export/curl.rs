@@ -235,11 +235,11 @@ impl<'a> Shell<'a> {
         let mut headers = declaration.headers.clone();
         let find =
             |name: &str| declaration.headers.iter().find(|(own, _)| own.eq_ignore_ascii_case(name));
-        let is_login = self.recipe.login.iter().any(|step| step.name == request.name);
+        let remaining = self.recipe.login.iter().skip_while(|step| step.name != request.name);
+        let pending = Vec::from_iter(remaining.flat_map(|step| step.declaration.capture.keys()));
         for (name, value) in self.recipe.config.session.iter().flat_map(|session| &session.headers)
         {
-            let is_pending = is_login
-                && declaration.capture.keys().any(|own| value.contains(&format!("{{{own}}}")));
+            let is_pending = pending.iter().any(|own| value.contains(&format!("{{{own}}}")));
             if find(name).is_none() && !is_pending {
                 headers.insert(name.clone(), value.clone());
             }

@@ -135,7 +135,10 @@ fn format_statements(comparison: &Comparison) -> Vec<String> {
             text += &format!("       at {}\n", to_single_line(&lines.join(", called from ")));
         }
     }
-    let mut note = "The steps are in the order in which they began.".to_string();
+    let mut note =
+        "The steps are in the order in which they began. A held step takes effect after \
+                    its hold, and a statement may wait for a lock."
+            .to_string();
     if comparison.details.iter().any(|detail| detail.collides) {
         note += " Those with `*` collide.";
     }

@@ -32,17 +32,31 @@ pub(super) fn gather(lines: &Lines, findings: &mut Vec<Finding>) {
     *findings = order.into_iter().map(|index| all[index].clone()).collect();
 }
 
-/// Formats a finding in short, if one of those `before` it has the same lines. `file` is its repro.
+/// Formats a finding in short, if one of those `before` it has the same lines, or else is a warning
+/// about the same table. `file` is its repro.
 pub(super) fn format_repeated(
     lines: &Lines,
     before: &[&Finding],
     (finding, file): (&Finding, &str),
     paint: OutputStyle,
 ) -> Option<Vec<String>> {
-    let (number, first) = (before.len() + 1, find_first(lines, before, finding)? + 1);
+    let (place, first) = match find_first(lines, before, finding) {
+        Some(first) => ("at the same lines", first),
+        None => ("in the same table", find_same_table(before, finding)?),
+    };
     let cause = to_single_line(finding.cause.as_deref().unwrap_or(&finding.signature));
     Some(vec![
-        format!("{number:>3}  at the same lines as {first}: {cause}"),
+        format!("{:>3}  {place} as {}: {cause}", before.len() + 1, first + 1),
         format!("     {}", paint.dim(&shell_quote_path(file))),
     ])
+}
+
+/// Finds an earlier warning about the same rows, which a log table gives after every operation.
+fn find_same_table(before: &[&Finding], finding: &Finding) -> Option<usize> {
+    fn identify(finding: &Finding) -> Option<(&str, bool)> {
+        let (field, _) = finding.cause.as_deref()?.split_once(", after ")?;
+        finding.signature.ends_with("/rows-differ").then_some((field, finding.known))
+    }
+    let own = identify(finding)?;
+    before.iter().position(|other| identify(other) == Some(own))
 }

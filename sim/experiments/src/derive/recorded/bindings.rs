@@ -104,7 +104,10 @@ impl Binder<'_> {
                 || self.login.has_value(name)
                 || earlier.iter().any(|own| own.name == name)
         };
-        to_unused(&to_name(name), &is_taken)
+        // Later requests may add secrets with these names, and a number.
+        let name = to_name(name);
+        let is_reserved = name.starts_with("password") || name.starts_with("credential");
+        to_unused(&if is_reserved { format!("sent-{name}") } else { name }, &is_taken)
     }
 
     fn bind_field(&mut self, index: usize, position: usize) -> Vec<Binding> {

@@ -185,8 +185,7 @@ impl Login {
     }
 
     pub(super) fn has_value(&self, name: &str) -> bool {
-        name.starts_with("password")
-            || self.secrets.contains_key(name)
+        self.secrets.contains_key(name)
             || self.declared_values.iter().any(|own| own == name)
             || self.steps.iter().any(|step| step.capture.contains_key(name))
     }

@@ -353,6 +353,24 @@ impl<'a> Replay<'a> {
             .concat()
     }
 
+    /// Returns what to try after an attempt has succeeded only once: new texts, and the tokens of
+    /// the form's own page, since those of the session may be valid for one request.
+    fn list_repetitions(&self, base: &Attempt, reply: &Reply) -> Vec<Attempt> {
+        let mut renewed = base.clone();
+        for (binding, choice) in self.operation.bindings.iter().zip(&mut renewed.choices) {
+            if matches!(binding.origins.get(*choice), Some(Origin::Session(_))) {
+                let mut usable = self.list_usable(binding).into_iter();
+                *choice = usable.find(|own| binding.origins[*own].is_link()).unwrap_or(*choice);
+            }
+        }
+        let mut attempts = self.list_new_texts(base, reply);
+        if renewed != *base {
+            let with_texts = self.list_new_texts(&renewed, reply);
+            attempts.splice(2..2, [renewed].into_iter().chain(with_texts));
+        }
+        attempts
+    }
+
     /// Returns true if a redirect leads to another kind of page than the recorded one did. A form
     /// may redirect when it fails too.
     fn is_diverted(&self, reply: &Reply) -> bool {
@@ -428,7 +446,7 @@ impl<'a> Replay<'a> {
             pending = match outcome {
                 // The request has ended the session.
                 Outcome::Once(_) if last.status == 401 => VecDeque::new(),
-                Outcome::Once(_) => self.list_new_texts(&attempt, &last).into(),
+                Outcome::Once(_) => self.list_repetitions(&attempt, &last).into(),
                 Outcome::Success(_) | Outcome::Failure(_) => {
                     self.list_alternatives(&attempt, &last).into()
                 }

@@ -278,3 +278,34 @@ fn log_that_grows_without_writes_is_left_out() {
     assert_eq!(Vec::from_iter(tried.operations.keys()), ["get-stats", "login"]);
     assert!(tried.report.contains("as a log does"), "{}", tried.report);
 }
+
+#[test]
+fn argument_does_not_take_the_name_of_a_secret() {
+    let request = r#"
+        POST /lists Authorization:Bearer recorded-token-1 | {"name": "home", "kind": "plain", "password": "other", "password_strength": 3} | 201 {"id": 1}"#;
+    let tried = replay(&format!("{LOGIN}{request}"), tracker);
+    expect![[""]].assert_eq(&tried.summarize());
+}
+
+#[test]
+fn token_for_one_request_is_read_again_for_each() {
+    fn forms(state: &mut Value, request: &Request<'_>) -> (u16, Value) {
+        match request.route {
+            ["POST", "login"] => (200, json!({ "token": "live" })),
+            ["GET", "form"] => {
+                let token = format!("a8f3k2m9x7q1z5w4-{}", insert(state, "forms", json!({}))["id"]);
+                state["tokens"][&token] = true.into();
+                (200, json!({ "csrf_token": token }))
+            }
+            ["POST", "notes"] => {
+                let token = request.body["csrf_token"].as_str().unwrap_or_default();
+                (if state["tokens"][token].take() == true { 204 } else { 400 }, Value::Null)
+            }
+            _ => (404, Value::Null),
+        }
+    }
+    let requests = r#"
+        GET /form Authorization:Bearer recorded-token-1 | | 200 {"csrf_token": "b7e2j1n8y6p0v4u3-1"}
+        POST /notes | {"csrf_token": "b7e2j1n8y6p0v4u3-1"} | 204"#;
+    expect![[""]].assert_eq(&replay(&format!("{LOGIN}{requests}"), forms).summarize());
+}

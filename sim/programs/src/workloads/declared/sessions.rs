@@ -131,6 +131,13 @@ impl DeclaredWorkload {
         if self.codec.session.as_ref().is_some_and(|it| !it.shared) { client } else { 1 }
     }
 
+    /// Returns true if all clients send from the first one's address. They do if they share a
+    /// login, since a service may bind its sessions to an address.
+    pub(crate) fn shares_address(&self) -> bool {
+        let session = self.codec.session.as_ref().filter(|it| !it.login.is_empty());
+        self.rules.is_revised() && session.is_some_and(|it| it.shared || self.is_scripted.get())
+    }
+
     pub(super) fn session(&self, number: u32) -> RefMut<'_, SessionState> {
         RefMut::map(self.sessions.borrow_mut(), |all| {
             all.entry(number).or_insert_with(|| SessionState {
