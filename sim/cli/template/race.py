@@ -439,8 +439,8 @@ def read_field(client: Client, reads: list[Request]) -> Values:
             text = json.dumps(len(value) if isinstance(value, list) else value)
             for fresh, name in client.fresh.items():
                 text = re.sub(fresh, name, text, flags=re.IGNORECASE)
-            is_object = isinstance(value, dict)
-            values[read.name].append("an object" if is_object else parse_json(text) or text)
+            parsed = "an object" if isinstance(value, dict) else parse_json(text)
+            values[read.name].append(text if parsed is None else parsed)
     return values
 
 

@@ -30,7 +30,8 @@ impl Judge<'_> {
 }
 
 /// Removes the calls that only maintain a connection, and the file operations that explain nothing:
-/// those of a database server, and those on a log or a template, which is only written or only read.
+/// those of a database server, and those on a log or a template, which is only written or only
+/// read.
 fn remove_noise(steps: &mut Vec<Step>) {
     let (mut stores, mut accesses) = (BTreeSet::new(), BTreeSet::new());
     for step in steps.iter() {

@@ -1,4 +1,4 @@
-//! The requests of an experiment as plain data, from which exports write scripts that need no squall.
+//! The requests of an experiment as plain data, from which exports write scripts.
 
 use crate::caller::{Caller, Origin};
 use crate::experiment::{Group, Request};
@@ -99,7 +99,7 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    fn to_fresh(&mut self, pattern: Option<&str>, number: u64) -> Source {
+    fn add_fresh(&mut self, pattern: Option<&str>, number: u64) -> Source {
         let index = self.numbers.iter().position(|own| *own == number).unwrap_or_else(|| {
             self.numbers.push(number);
             self.numbers.len() - 1
@@ -107,18 +107,18 @@ impl Writer<'_> {
         Source::Fresh { pattern: pattern.map(String::from), index }
     }
 
-    fn to_key(&mut self, key: u32) -> Source {
-        self.to_fresh(Some("k{number}"), u64::MAX - u64::from(key))
+    fn add_key(&mut self, key: u32) -> Source {
+        self.add_fresh(Some("k{number}"), u64::MAX - u64::from(key))
     }
 
-    fn to_source(&mut self, argument: &Argument, number: u64) -> Source {
+    fn add_source(&mut self, argument: &Argument, number: u64) -> Source {
         let (low, high) = argument.bounds().unwrap_or_default();
         match argument {
-            Argument::Key => self.to_key(number as u32),
-            Argument::Text(pattern) => self.to_fresh(Some(pattern), number),
+            Argument::Key => self.add_key(number as u32),
+            Argument::Text(pattern) => self.add_fresh(Some(pattern), number),
             Argument::Range(_) => Source::Constant(1.clamp(low, high).into()),
             Argument::Size(_) => Source::Constant("x".repeat(8.clamp(low, high) as usize).into()),
-            _ => self.to_fresh(None, number),
+            _ => self.add_fresh(None, number),
         }
     }
 
@@ -140,7 +140,7 @@ impl Writer<'_> {
         for (name, origin) in self.caller.resolve(&call, choice).ok()? {
             let source = match origin {
                 Origin::Constant(value) => Source::Constant(value),
-                Origin::Drawn(number) => self.to_source(&declaration.args[&name], number),
+                Origin::Drawn(number) => self.add_source(&declaration.args[&name], number),
                 Origin::Result { record, pointer } => {
                     let CallRecord { call: parent, label, .. } = &self.caller.records[record];
                     call.ancestors.extend([record].iter().chain(&parent.ancestors));
@@ -150,8 +150,8 @@ impl Writer<'_> {
             args.insert(name, source);
         }
         if declaration.model.is_some() {
-            args.insert("key".to_string(), self.to_key(call.key));
-            args.insert("value".to_string(), self.to_fresh(None, call.number));
+            args.insert("key".to_string(), self.add_key(call.key));
+            args.insert("value".to_string(), self.add_fresh(None, call.number));
         }
         let is_free = |name: &String| self.caller.records.iter().all(|own| own.label != *name);
         let numbered = (2..).map(|number| format!("{name}-{number}"));

@@ -17,8 +17,8 @@ use std::collections::BTreeSet;
 pub(crate) const NAME: Name = Name { key: "surveys", noun: "single request" };
 pub(crate) const POINTS_MAX: usize = 20;
 /// A hold before a file lock falls between two transactions of an embedded database. SQLite takes
-/// such a lock under a mutex, which then also blocks the other requests of its process. So the better
-/// hold is at the write that follows, while others can still read the old data.
+/// such a lock under a mutex, which then also blocks the other requests of its process. So the
+/// better hold is at the write that follows, while others can still read the old data.
 const LOCKS: [&str; 2] = ["fcntl", "flock"];
 /// The syscalls that change a file or make it durable.
 const WRITES: [&str; 13] = [

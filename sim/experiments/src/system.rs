@@ -150,7 +150,7 @@ pub struct Step {
     pub response: Option<crate::traffic::Response>,
     /// Whether the step is a send on a connection that uses TLS.
     pub is_encrypted: bool,
-    /// The fields from here on are set only if the experiment [locates](crate::Experiment::locates).
+    /// This and later fields are set only if the experiment [locates](crate::Experiment::locates).
     pub file: Option<FileUse>,
     /// The innermost frames of the project's own code that have caused the step.
     pub lines: Vec<String>,

@@ -61,7 +61,8 @@ const EXHAUSTIVE_FLAGS: &str = "bound crash-points crash-states keep-duplicates 
 /// The other flags that `-h` omits.
 const RARE_FLAGS: &str = "ascii assume break check-determinism clock-error color dump-limit grid \
     handler-timeout isolate keys log loopback-latency max-stall mouse no-stalls once pin request \
-    rollout root shard shrink-for size stop-after strace unchecked versions write-baseline yield-at";
+    rollout root shard shrink-for size stop-after strace unchecked versions write-baseline \
+    yield-at";
 
 fn hide_flags(command: clap::Command, lists: &[&str]) -> clap::Command {
     command.mut_args(|argument| {

@@ -52,7 +52,8 @@ const WARNING_TOPICS: [(&str, &str); 4] = [
     (
         "APIs",
         "volatile-writes partial-effect rejected-effect remaining-experiments failing-writes \
-         nothing-read-back sequential-error rows-differ concurrent-error missing-calls slow-recovery",
+         nothing-read-back sequential-error rows-differ concurrent-error missing-calls \
+         slow-recovery",
     ),
     ("real programs", ""),
 ];

@@ -29,7 +29,8 @@ pub fn expand(template: &str, value_of: &mut dyn FnMut(&str) -> String) -> Strin
     text
 }
 
-/// Fills the pattern of an [`Argument::Text`](super::Argument::Text), so that it differs for each number.
+/// Fills the pattern of an [`Argument::Text`](super::Argument::Text), so that it differs for each
+/// number.
 pub fn fill_text(pattern: &str, number: u64) -> String {
     expand(pattern, &mut |name| match name {
         "letters" => {

@@ -427,6 +427,13 @@ struct StartedRun<P: ProgramProtocol> {
     run: Rc<Run>,
 }
 
+fn to_core_settings(paths: &OutputPaths, purpose: Purpose<'_>) -> Option<CoreSettings> {
+    let (target, mut cores) = (paths.cores.as_ref()?, CoreSettings::default());
+    (cores.directory, cores.size_limit) = (target.directory.clone().into(), target.size_limit);
+    cores.includes_failed_exits = purpose == Purpose::Dump;
+    Some(cores)
+}
+
 /// Starts the tracer, and runs the prelude if the plan has one.
 fn start_run<P: ProgramProtocol>(
     plan: &Plan,
@@ -460,12 +467,7 @@ fn start_run<P: ProgramProtocol>(
     }
     programs.keep = paths.keep.clone().or(programs.keep);
     tracing.syscall_log = paths.strace.as_ref().map(Into::into).or(tracing.syscall_log);
-    let cores = paths.cores.as_ref().map(|target| {
-        let mut cores = CoreSettings::default();
-        (cores.directory, cores.size_limit) = (target.directory.clone().into(), target.size_limit);
-        cores.includes_failed_exits = purpose == Purpose::Dump;
-        cores
-    });
+    let cores = to_core_settings(paths, purpose);
     debug_assert!(purpose != Purpose::Dump || cores.is_some(), "a dump needs a directory");
     let mut run = Run::start(&plan, &programs, tracing, cores, P::STDOUT, &options.handles)?;
     run.task = comparison::create_task(&plan, &programs, experiment, replica_fields);

@@ -1,4 +1,4 @@
-//! Lists a node's sends and file operations with their source lines, for [`Request::locates_calls`].
+//! Lists the source lines of a node's sends and file operations, for [`Request::locates_calls`].
 //!
 //! [`Request::locates_calls`]: crate::ipc::Request::locates_calls
 

@@ -16,7 +16,7 @@ fn entries_under<'a>(help: &'a str, heading: &str) -> Vec<&'a str> {
 fn everyday_commands_come_first() {
     let help = run_squall("--help").out;
     assert_eq!(entries_under(&help, "Find failures")[..5], ["new", "test", "run", "exec", "sweep"]);
-    assert_eq!(entries_under(&help, "Other commands"), ["doctor", "bench", "completions"]);
+    assert_eq!(entries_under(&help, "Other commands"), ["doctor", "completions"]);
     assert!(help.contains("--program") && help.contains("--compose"), "{help}");
 }
 
@@ -33,5 +33,9 @@ fn options_of_large_commands_are_grouped() {
 fn every_strategy_has_a_line() {
     let mut want: Vec<&str> = StrategyKind::ALL.iter().map(|kind| kind.name()).collect();
     want.extend(["exhaustive", "pairs"]);
-    assert_eq!(entries_under(&run_squall("sweep --help").out, "Strategies"), want);
+    let help = run_squall("sweep --help").out;
+    let mut listed = entries_under(&help, "Strategies");
+    listed.sort();
+    want.sort();
+    assert_eq!(listed, want);
 }

@@ -32,7 +32,7 @@ fn to_variable(name: &str) -> String {
 }
 
 impl Extractor {
-    /// Returns the placeholder that stands for `value`, which is that of the header or field `name`.
+    /// Returns the placeholder for `value`, the value of a header or field `name`.
     fn replace(&mut self, name: &str, value: &str) -> String {
         if !self.names.contains_key(value) {
             let numbered = (2..).map(|number| to_variable(&format!("{name}_{number}")));
@@ -70,7 +70,7 @@ impl Extractor {
         Vec::from_iter(text.split('&').map(replace)).join("&")
     }
 
-    /// Replaces the strings of a template that are the values of members. It need not be valid JSON.
+    /// Replaces the strings that are values of members in a template. It need not be valid JSON.
     fn replace_members(&mut self, template: &str) -> String {
         // JSON escapes these characters, so no template has them.
         let marked = template.replace("\\\\", "\u{1}").replace("\\\"", "\u{2}");
@@ -147,8 +147,8 @@ mod tests {
     fn texts_of_a_login_become_placeholders() {
         for (body, expected) in [
             (
-                r#"{"name": "u{account}", "p": "a\"b", "n": {number}, "grant_type": "password"}"#,
-                r#"{"name": "u{account}", "p": "{TEST_P}", "n": {number}, "grant_type": "password"}"#,
+                r#"{"u": "u{account}", "p": "a\"b", "n": {number}, "grant_type": "password"}"#,
+                r#"{"u": "u{account}", "p": "{TEST_P}", "n": {number}, "grant_type": "password"}"#,
             ),
             (
                 "csrf={csrf}&user=ann&next=%2F&pass=x%21",

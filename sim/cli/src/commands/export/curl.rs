@@ -36,7 +36,7 @@ fn to_identifier(text: &str) -> String {
     if name.starts_with(|own: char| own.is_ascii_alphabetic()) { name } else { format!("v{name}") }
 }
 
-/// Returns the variable of a value of the session. Its prefix keeps it apart from `PATH` and others.
+/// Returns the variable of a value of the session. Its prefix avoids names such as `PATH`.
 fn to_session_variable(name: &str) -> String {
     format!("login_{}", to_identifier(name))
 }
@@ -195,6 +195,25 @@ impl<'a> Shell<'a> {
         commands
     }
 
+    /// Returns the templates of a request's headers, with those that the session already has.
+    fn list_headers(&self, request: &RecipeRequest) -> BTreeMap<String, String> {
+        let declaration = &request.declaration;
+        let mut headers = declaration.headers.clone();
+        let has = |name: &str| declaration.headers.keys().any(|own| own.eq_ignore_ascii_case(name));
+        let remaining = self.recipe.login.iter().skip_while(|step| step.name != request.name);
+        let pending = Vec::from_iter(remaining.flat_map(|step| step.declaration.capture.keys()));
+        for (name, value) in self.recipe.config.session.iter().flat_map(|session| &session.headers)
+        {
+            if !has(name) && !pending.iter().any(|own| value.contains(&format!("{{{own}}}"))) {
+                headers.insert(name.clone(), value.clone());
+            }
+        }
+        if declaration.body.is_some() && !has("content-type") {
+            headers.insert("Content-Type".to_string(), "application/json".to_string());
+        }
+        headers
+    }
+
     /// Returns the commands that extract a request's arguments, and the `curl` command. That
     /// prints the status, and saves the response in files named after the request.
     fn write_request(&mut self, request: &RecipeRequest) -> (String, String) {
@@ -232,22 +251,9 @@ impl<'a> Shell<'a> {
             to_word(method),
             to_word(&format!("{}{target}", mark(&url)))
         )];
-        let mut headers = declaration.headers.clone();
-        let find =
-            |name: &str| declaration.headers.iter().find(|(own, _)| own.eq_ignore_ascii_case(name));
-        let remaining = self.recipe.login.iter().skip_while(|step| step.name != request.name);
-        let pending = Vec::from_iter(remaining.flat_map(|step| step.declaration.capture.keys()));
-        for (name, value) in self.recipe.config.session.iter().flat_map(|session| &session.headers)
-        {
-            let is_pending = pending.iter().any(|own| value.contains(&format!("{{{own}}}")));
-            if find(name).is_none() && !is_pending {
-                headers.insert(name.clone(), value.clone());
-            }
-        }
-        let content_type = find("content-type").map_or("application/json", |(_, value)| value);
-        if declaration.body.is_some() && find("content-type").is_none() {
-            headers.insert("Content-Type".to_string(), content_type.to_string());
-        }
+        let headers = self.list_headers(request);
+        let content_type = headers.iter().find(|(own, _)| own.eq_ignore_ascii_case("content-type"));
+        let content_type = content_type.map_or("", |(_, value)| value);
         for (name, value) in &headers {
             words.push(format!(
                 "-H {}",
@@ -292,7 +298,8 @@ impl<'a> Shell<'a> {
 }
 
 /// Defines the function that the commands call.
-pub(super) const SEND: &str = r#"send() {  # NAME METHOD URL [OPTION...]: prints the status, and saves the response in NAME.out
+pub(super) const SEND: &str = r#"# send NAME METHOD URL [OPTION...] prints the status, and writes NAME.out.
+send() {
   local name=$1 method=$2; shift 2
   curl -sS -g -b cookies -c cookies -o "$name.out" -D "$name.head" -w "$name: %{http_code}\n" -X "$method" "$@"
 }

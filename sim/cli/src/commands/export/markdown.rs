@@ -108,8 +108,8 @@ fn format_differences(comparison: &Comparison) -> Vec<String> {
     for [field, actual, expected] in &comparison.differences {
         table += &format!("\n| {} | {} | {} |", to_cell(field), to_cell(expected), to_cell(actual));
     }
-    let note = "The expected values are those of the same service when it gets one request at a time. \
-                A field is a request or a table, and a path in its JSON.";
+    let note = "The expected values are those of the same service when it gets one request at \
+                a time. A field is a request or a table, and a path in its JSON.";
     vec!["## Expected and actual results".to_string(), note.to_string(), table]
 }
 
@@ -177,9 +177,10 @@ fn describe_limits(recipe: Option<&Recipe>) -> String {
         text += " Repeat the commands with new data, and look at that table.";
     }
     if recipe.sending == (Sending::Pair { is_held: true }) {
-        text += " The simulation paused one request at the step that is marked as held. Without that \
-                 pause the window may be too narrow to hit, so seeing nothing does not show that the \
-                 race is gone. A sleep of 200 ms before that step widens the window.";
+        text += " The simulation paused one request at the step that is marked as held. \
+                 Without that pause the window may be too narrow to hit, so seeing nothing does \
+                 not show that the race is gone. A sleep of 200 ms before that step widens the \
+                 window.";
     }
     if recipe.uses_replicas {
         text += " The requests went to two replicas, so the URL should be that of a load balancer.";
@@ -205,7 +206,9 @@ pub(super) fn write_issue(
     parts.extend(results.iter().map(|text| redact(text)));
     parts.push("## Reproducing it".to_string());
     parts.push(describe_limits(recipe.map(|(recipe, _)| recipe)));
-    parts.push("This was found with squall, a deterministic simulator, and these results are those of a simulated run.".to_string());
+    let origin = "This was found with squall, a deterministic simulator, and these results are \
+                  those of a simulated run.";
+    parts.push(origin.to_string());
     parts.join("\n\n") + "\n"
 }
 

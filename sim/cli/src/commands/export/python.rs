@@ -198,7 +198,10 @@ fn reads_pages(recipe: &Recipe) -> bool {
 }
 
 fn uploads_files(request: &RecipeRequest) -> bool {
-    let is_file = |own: &Source| matches!(own, Source::Constant(Value::String(text)) if text.starts_with("data:"));
+    let is_file = |own: &Source| match own {
+        Source::Constant(Value::String(text)) => text.starts_with("data:"),
+        _ => false,
+    };
     request.declaration.body.as_ref().is_some_and(|body| body.contains("data:"))
         || request.args.values().any(is_file)
 }

@@ -158,7 +158,8 @@ pub(super) fn note_secrets(lanes: &[Variant<'_>], failures: &[Finding], console:
     secrets::note_names(&Vec::from_iter(names), console);
 }
 
-/// Writes the trace of each group, and adds to `lines`. Returns the cause if a run did not reproduce its result.
+/// Writes the trace of each group, and adds to `lines`. Returns the cause if a run did not
+/// reproduce its result.
 pub(super) fn write_traces(
     catalogue: &Catalogue,
     groups: &[Finding],

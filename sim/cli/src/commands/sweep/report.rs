@@ -103,22 +103,7 @@ pub(super) fn print_sweep_report(
         console.eprint_line(&format!("squall: warning: incomplete code coverage: {problem}"));
     }
     if options.json {
-        for group in &summary.groups {
-            console.print_line(&group_json(summary, group, options, console).to_string())?;
-        }
-        for line in summary.lanes.iter().filter_map(|variant| exhaustive_json(summary, variant)) {
-            console.print_line(&line.to_string())?;
-        }
-        if let Some(coverage) = coverage {
-            console.print_line(&coverage.to_json().to_string())?;
-        }
-        if let Some(test) = &options.test {
-            let mut line = json!(test);
-            line["version"] = VERSION.into();
-            line["kind"] = "test".into();
-            console.print_line(&line.to_string())?;
-        }
-        return console.print_line(&summary_json(summary, options).to_string());
+        return print_json(summary, coverage, options, console);
     }
     let paint = console.paint;
     let mut lines = match &options.test {
@@ -160,6 +145,30 @@ pub(super) fn print_sweep_report(
     lines.extend(coverage.map(|coverage| coverage.format(options.out)).unwrap_or_default());
     lines.extend(format_next_commands(summary, options, console));
     lines.iter().try_for_each(|line| console.print_line(line))
+}
+
+fn print_json(
+    summary: &Summary,
+    coverage: Option<&CoverageSummary>,
+    options: &ReportOptions<'_>,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    for group in &summary.groups {
+        console.print_line(&group_json(summary, group, options, console).to_string())?;
+    }
+    for line in summary.lanes.iter().filter_map(|variant| exhaustive_json(summary, variant)) {
+        console.print_line(&line.to_string())?;
+    }
+    if let Some(coverage) = coverage {
+        console.print_line(&coverage.to_json().to_string())?;
+    }
+    if let Some(test) = &options.test {
+        let mut line = json!(test);
+        line["version"] = VERSION.into();
+        line["kind"] = "test".into();
+        console.print_line(&line.to_string())?;
+    }
+    console.print_line(&summary_json(summary, options).to_string())
 }
 
 fn format_variants(summary: &Summary, paint: OutputStyle) -> Vec<String> {

@@ -284,7 +284,13 @@ fn argument_does_not_take_the_name_of_a_secret() {
     let request = r#"
         POST /lists Authorization:Bearer recorded-token-1 | {"name": "home", "kind": "plain", "password": "other", "password_strength": 3} | 201 {"id": 1}"#;
     let tried = replay(&format!("{LOGIN}{request}"), tracker);
-    expect![[""]].assert_eq(&tried.summarize());
+    expect![[r#"
+        login: POST /login {"password": "{password}", "user": "ann"}
+        post-lists: POST /lists {"kind": "{kind}", "name": "{name}", "password": "{password-2}", "password_strength": {sent-password_strength}}
+          kind = {"choice":["plain"]}
+          name = {"text":"home{letters}"}
+          sent-password_strength = {"choice":[3]}
+    "#]].assert_eq(&tried.summarize());
 }
 
 #[test]
@@ -307,5 +313,12 @@ fn token_for_one_request_is_read_again_for_each() {
     let requests = r#"
         GET /form Authorization:Bearer recorded-token-1 | | 200 {"csrf_token": "b7e2j1n8y6p0v4u3-1"}
         POST /notes | {"csrf_token": "b7e2j1n8y6p0v4u3-1"} | 204"#;
-    expect![[""]].assert_eq(&replay(&format!("{LOGIN}{requests}"), forms).summarize());
+    expect![[r#"
+        get-form: GET /form
+        login: POST /login {"password": "{password}", "user": "ann"}
+        login-token: GET /form
+        post-notes: POST /notes {"csrf_token": "{csrf_token}"}
+          csrf_token = {"result":"get-form/csrf_token"}
+    "#]]
+    .assert_eq(&replay(&format!("{LOGIN}{requests}"), forms).summarize());
 }

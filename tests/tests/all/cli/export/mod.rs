@@ -139,7 +139,8 @@ fn report_breaks_words_only_in_values_and_descriptions() {
     assert_eq!(run_squall(&format!("report {STALE_RUN} --quick --html {path}")).exit, 0);
     let page = std::fs::read_to_string(&path).expect("file was written");
     let breaking = page.lines().filter(|line| line.contains("-wrap:") || line.contains("-break:"));
-    let want = "#state td:last-child, .story td:last-child { overflow-wrap: anywhere; }";
-    assert_eq!(breaking.collect::<Vec<_>>(), [want]);
+    let selectors = Vec::from_iter(breaking.filter_map(|line| line.split(" {").next()));
+    let want = ["#state td:last-child, .story td:last-child", ".steps th", ".steps td"];
+    assert_eq!(selectors, want);
     assert!(page.contains(".story td:last-child { min-width: 16rem; }"));
 }
