@@ -151,6 +151,7 @@ fn shrink_builtin(dir: &TempDir, run: &str) -> Value {
 /// This bug is rare because it requires a read just before the first fault. The violation occurs
 /// two seconds later.
 #[test]
+#[ignore = "slow; `.ci/long slow` runs it"]
 fn rare_bug_shrinks_from_thousands_of_operations_to_five() {
     let result =
         shrink_builtin(&TempDir::new("shrink-rare"), "raft/bugs/count-stale-acks --seed 4");

@@ -298,10 +298,11 @@ impl<'a> Shell<'a> {
 }
 
 /// Defines the function that the commands call.
-pub(super) const SEND: &str = r#"# send NAME METHOD URL [OPTION...] prints the status, and writes NAME.out.
+pub(super) const SEND: &str = r#"# Arguments: NAME METHOD URL [OPTION...]. Writes NAME.out.
 send() {
   local name=$1 method=$2; shift 2
-  curl -sS -g -b cookies -c cookies -o "$name.out" -D "$name.head" -w "$name: %{http_code}\n" -X "$method" "$@"
+  curl -sS -g -b cookies -c cookies -o "$name.out" -D "$name.head" \
+    -w "$name: %{http_code}\n" -X "$method" "$@"
 }
 "#;
 
