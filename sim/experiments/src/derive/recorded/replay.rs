@@ -531,13 +531,7 @@ impl ApiTrial<'_> {
         let has_missed_row = caller.records.iter().any(|record| {
             record.call.declaration(self.config).lookup().is_some() && record.reply.body.is_null()
         });
-        // A write that was recorded later, such as a filter, may have hidden a new resource.
-        let has_missed_resource = matches!(&outcome, Outcome::Failure(omission)
-            if omission.status == 404
-                && !omission.declaration.reads()
-                && omission.declaration.sources().next().is_some());
-        let has_missed = has_missed_row || has_missed_resource;
-        if !matches!(outcome, Outcome::Success(_)) && has_missed && self.may_reboot_for(name) {
+        if !matches!(outcome, Outcome::Success(_)) && has_missed_row && self.may_reboot_for(name) {
             self.progress.tried_links.remove(name);
             self.progress.tasks.push_front(Task::Try(name.clone()));
             return Err(Stop::Reboot);
