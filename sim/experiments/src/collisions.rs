@@ -118,7 +118,7 @@ impl<'a> Access<'a> {
         own.writes.intersection(&other.reads).chain(own.reads.intersection(&other.writes))
     }
 
-    /// Lists the parameters of a statement, and the literals that follow an equals sign.
+    /// Lists a statement's parameters, its quoted texts, and the literals after an equals sign.
     fn list_values(&self) -> Vec<&[u8]> {
         let Some(call) = &self.step.call else { return Vec::new() };
         let is_end = |character: char| character.is_whitespace() || ",)".contains(character);
@@ -126,7 +126,8 @@ impl<'a> Access<'a> {
             call.statement.split("= ").skip(1).filter_map(|text| text.split(is_end).next());
         let literals = literals.filter(|text| !text.starts_with(['$', '?']));
         let parameters = call.arguments.iter().flatten().map(|value| &value.bytes[..]);
-        parameters.chain(literals.map(|text| text.trim_matches('\'').as_bytes())).collect()
+        let quoted = call.statement.split('\'').skip(1).step_by(2);
+        parameters.chain(literals.chain(quoted).map(str::as_bytes)).collect()
     }
 
     /// Returns true if both steps have an equal value, which suggests that they use one row.
