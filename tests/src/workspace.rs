@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 /// The commits of all releases, oldest first. Each has a directory in `tests/released`.
-pub const RELEASES: [&str; 6] = ["d686107", "7ece5b9", "b5eac9a", "01cbaad", "f44fb4f", "1c2b9be"];
+pub const RELEASES: [&str; 7] =
+    ["d686107", "7ece5b9", "b5eac9a", "01cbaad", "f44fb4f", "1c2b9be", "eb97948"];
 
 /// Returns the root directory of the workspace.
 pub fn root() -> PathBuf {

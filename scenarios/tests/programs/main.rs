@@ -151,6 +151,10 @@ fn released_trials() -> impl IntoIterator<Item = Trial> {
         released::derived_scenario_still_runs,
         released::baseline_still_matches_a_pair_and_a_lost_write,
         released::sweep_of_pairs_still_merges_and_its_trace_opens,
+        released::repros_of_a_hold_a_background_fault_and_a_warning_keep_their_violations,
+        released::repro_with_a_recorded_login_keeps_its_violation,
+        released::stored_test_continues_with_its_findings_and_its_baseline_matches_them,
+        released::stored_test_still_merges_and_its_trace_opens,
     ]
 }
 

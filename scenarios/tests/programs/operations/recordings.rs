@@ -5,7 +5,7 @@ use std::fs;
 
 const PASSWORD: &str = "open-sesame";
 
-fn wiki(name: &str) -> Project {
+pub(super) fn wiki(name: &str) -> Project {
     let project = Project::new(name, include_str!("wiki.toml"));
     for (file, text) in [
         ("wiki.py", include_str!("wiki.py")),

@@ -49,13 +49,19 @@ fn repro_paths(release: &str) -> Vec<String> {
     repros
 }
 
+/// Returns the text of a stored file, without the line that names the version of its writer.
+fn read_without_version(path: &str) -> String {
+    let text = fs::read_to_string(path).expect("file exists");
+    text.split_inclusive('\n').filter(|line| !line.starts_with("  \"squall\": ")).collect()
+}
+
 /// Returns the releases whose `file` differs from that of every earlier one. A test that reads only
 /// this file would repeat itself for the others.
 fn releases_with_distinct(file: &str, releases: &[&'static str]) -> Vec<&'static str> {
     let mut contents = BTreeSet::new();
     let mut distinct = releases.to_vec();
     distinct.retain(|release| {
-        contents.insert(fs::read(format!("released/{release}/{file}")).expect("file exists"))
+        contents.insert(read_without_version(&format!("released/{release}/{file}")))
     });
     distinct
 }
@@ -94,6 +100,7 @@ fn released_scenarios_still_run() {
 #[test]
 fn released_repros_reproduce_recorded_digest() {
     let scratch = TempDir::new("released-repros");
+    let mut contents = BTreeSet::new();
     for path in RELEASES.into_iter().flat_map(repro_paths) {
         let repro = read_json(&path);
         let signature = repro["signature"].as_str().expect("a recorded failure");
@@ -110,16 +117,18 @@ fn released_repros_reproduce_recorded_digest() {
             assert_eq!(run["violation"]["signature"], signature, "{path}");
             assert_eq!(run["digest"], repro["digest"], "{path}");
         }
-        run_all_viewers(&path, &scratch);
+        if contents.insert(read_without_version(&path)) {
+            run_all_viewers(&path, &scratch);
+        }
     }
 }
 
 #[test]
 fn released_repros_can_be_shrunk_and_explained() {
     let scratch = TempDir::new("released-shrink");
-    for release in RELEASES {
-        for name in ["pinned", "shrunk"] {
-            let path = format!("released/{release}/{name}.json");
+    for file in ["pinned.json", "shrunk.json"] {
+        for release in releases_with_distinct(file, &RELEASES) {
+            let path = format!("released/{release}/{file}");
             let signature = &read_json(&path)["signature"];
             let out = scratch.path().join("smaller.json");
             run_expecting_exit(&format!("shrink {path} --out {}", out.display()), 0);

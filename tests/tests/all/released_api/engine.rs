@@ -561,7 +561,8 @@ variants! {
     SyncOutsideVolume, LongLoop, UnmatchedPoint, UnreachedPoint, AmbiguousRequest, EndedProcesses,
     FailedRequests, OpenRequests, PeriodicLines, StoppedClients, StoppedLoop, UnmatchedRequests,
     FutureCertificate, DiscardedRuns, StopsSucceeding, StuckLinks, UnreachedServices,
-    VolatileWrites, PartialEffect, RejectedEffect, StopTimeout; _
+    VolatileWrites, PartialEffect, RejectedEffect, StopTimeout, RemainingExperiments, FailingWrites,
+    NothingReadBack, SequentialError, RowsDiffer, ConcurrentError, MissingCalls, SlowRecovery; _
 }
 methods! { impl for squall_engine::scenario::Waiver => ALL from_name name }
 variants! { squall_engine::scenario::bound::Bound => Span(_), Ratio(_), Rate(_), Number(_) }
@@ -844,7 +845,9 @@ fields! {
     good, failed, unknown, retries, latency, measures, derived, phases, over_time, kinds,
     first_success, last_operation_end }
 }
-methods! { impl for squall_engine::sim::Stats => client_errors crash_losses operations }
+methods! {
+    impl for squall_engine::sim::Stats => client_errors crash_losses operations unsynced_sends
+}
 fields! { squall_engine::sim::Tally => { count, samples } }
 fields! {
     squall_engine::sim::TimeSeries => { window, called, ok, good, failed, unknown, retries, sent,

@@ -246,7 +246,8 @@ methods! {
 fields! { squall_explore::repro::ReproError => { place, message } }
 methods! { impl for squall_explore::repro::ReproError => at_key format_with_file in_file }
 fields! {
-    squall_explore::repro::StoredRepro => { repro, shrunk, notes, cause, variants, exercised, .. }
+    squall_explore::repro::StoredRepro => { repro, shrunk, notes, cause, variants, exercised,
+    excuses, .. }
 }
 methods! { impl for squall_explore::repro::StoredRepro => is_shrunk new parse to_json }
 fields! {
@@ -285,7 +286,7 @@ variants! { squall_explore::shrink::StopReason => Complete, Spent, Stopped }
 methods! { impl for squall_explore::story::FirstEvents => lines }
 fields! {
     squall_explore::story::Selection => { events, focus, aftermath, remarks, stack_traces, outline,
-    .. }
+    notable_values, .. }
 }
 fields! { squall_explore::story::Story => { roles, same, .. } }
 methods! { impl for squall_explore::story::Story => focus shows_output }

@@ -16,11 +16,11 @@ paths! {
 paths! { squall::example => Copies Message Replica }
 paths! {
     squall::guide => api bugs_found catalogue checks ci code_coverage coming_from commands compose
-    concepts containers debugging deploying exec exhaustive exit_codes external_services faults
+    concepts debugging deploying exec exhaustive exit_codes external_services faults findings
     first_protocol histories images inspecting introduction invariants keys linux operations pairs
-    programs protocols recovery replay rollouts running scenarios services sharing shrinking speed
-    stability sweeping tasks threads time_and_disk tokio troubleshooting upgrading verdicts
-    verifying warnings workloads
+    programs protocols recordings recovery replay rollouts running scenarios services sharing
+    shrinking speed stability sweeping tasks test threads time_and_disk troubleshooting upgrading
+    verdicts verifying warnings workloads
 }
 paths! { squall::logs => Level LogFilter LogFilterError LogRecord enabled init record set_logger }
 paths! {

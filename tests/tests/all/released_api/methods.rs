@@ -1,7 +1,7 @@
 //! Pins the API that the generated modules omit: items that were hidden after their release, and
 //! the old names of methods that were renamed after version 0.1.0.
 
-paths! { squall::guide => failures limits vacuity }
+paths! { squall::guide => containers failures limits tokio vacuity }
 paths! { squall_check::markup => escaped is_command }
 paths! { squall_engine::network => ALL_SIDES EVERYWHERE }
 paths! { squall_engine::scenario::fault => HANDLER_EVENTS assign_default_names }

@@ -88,7 +88,10 @@ methods! {
     has_used_cache request request_with start start_with_cache visit_repeated_boots
 }
 methods! { impl for squall_tracer::TracerHandle => diagnose terminate }
-fields! { squall_tracer::image::HealthCheck => { command, unhealthy_after, .. } }
+fields! {
+    squall_tracer::image::HealthCheck => { command, unhealthy_after, interval, timeout,
+    start_period, start_interval, retries, .. }
+}
 fields! { squall_tracer::image::Image => { digest, config, directory, .. } }
 methods! { impl for squall_tracer::image::Image => load }
 fields! {
@@ -110,7 +113,7 @@ fields! { squall_tracer::ipc::Clock => { monotonic, wall } }
 variants! { squall_tracer::ipc::CodePoint => Function(_), Offset { file, offset, checksum }; _ }
 fields! {
     squall_tracer::ipc::Command => { words, environment, has_stdin, is_program, stop_signal,
-    ends_with_first_process, stops_as_container, is_init, .. }
+    ends_with_first_process, stops_as_container, is_init, may_be_missing, .. }
 }
 fields! { squall_tracer::ipc::Connection => { peer, outgoing, is_unread, .. } }
 variants! {
@@ -119,7 +122,8 @@ variants! {
 fields! { squall_tracer::ipc::ConnectionFault => { id, action, peers, port, count, seed, .. } }
 fields! {
     squall_tracer::ipc::Container => { image, working_dir, volumes, hidden, tmpfs, read_only,
-    writable, may_restart, is_restarted, mounts, .. }
+    writable, may_restart, is_restarted, starts_like_docker, mounts, tmpfs_roots, groups,
+    extra_hosts, .. }
 }
 fields! { squall_tracer::ipc::Core => { path, executable, libraries, .. } }
 fields! { squall_tracer::ipc::CoreSettings => { directory, size_limit, includes_failed_exits, .. } }
@@ -191,14 +195,16 @@ fields! { squall_tracer::ipc::RareSites => { job, interval, max_stall, even_stal
 methods! { impl for squall_tracer::ipc::RareSites => new }
 fields! {
     squall_tracer::ipc::Request => { node, clock, run_time, disk_full, paused, inputs,
-    stops_before_changes, rare_sites, survey, dump, ends_coverage, pack, wants_stacks, .. }
+    stops_before_changes, rare_sites, locates_calls, survey, dump, ends_coverage, pack,
+    wants_stacks, files, .. }
 }
 fields! {
     squall_tracer::ipc::Response => { packets, clients, accepted, taps, has_sockets, wake, output,
     syncs, syncs_across_blocks, network, listening, connections, exits, processes, lost,
-    fault_notes, has_fault_had_effect, effective_faults, listed_syscalls, losses, has_written,
-    next_change, rare_site, crash_states, found_points, reached_points, delays, overtakers, dumps,
-    stacks, coverage, used_files, exit_delay, crash, warnings, has_unread_sdk, .. }
+    fault_notes, has_fault_had_effect, effective_faults, listed_syscalls, call_sites, losses,
+    has_written, next_change, rare_site, crash_states, found_points, reached_points, delays,
+    overtakers, dumps, stacks, files, server_ports, has_sqlite_lock, coverage, used_files,
+    exit_delay, crash, warnings, has_unread_sdk, go_server, .. }
 }
 variants! { squall_tracer::ipc::Runtime => Native, Go, Jvm, Python; _ }
 methods! { impl for squall_tracer::ipc::Segment => kind sequence }
@@ -215,7 +221,7 @@ variants! {
 }
 variants! { squall_tracer::ipc::Survival => None, Prefix, Tear, Reorder, Any; _ }
 fields! { squall_tracer::ipc::SyncId => (_) }
-variants! { squall_tracer::ipc::SyscallClass => Any, Disk, Sync, Network; _ }
+variants! { squall_tracer::ipc::SyscallClass => Any, Disk, Sync, Network, Lock; _ }
 variants! {
     squall_tracer::ipc::SyscallFault => Exhaust(_), Stall { job, class, skip }, IoErrors { read_ppm,
     write_ppm, seed }; _
