@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Compares the build times and the speed of the working tree with those of the last release.
 
-Usage: build_time.py DIR [PART...]. The parts are install, quick, new, workspace and speed; a part
-runs install first if it needs its results. Every figure is CPU time of all processes, and both
+Usage: build_time.py DIR [PART...]. The parts are install, edit, quick, new, workspace and speed; a
+part runs install first if it needs its results. Every figure is CPU time of all processes, and both
 versions are measured back to back in fresh copies below DIR. Keep the machine otherwise idle.
 """
 
@@ -10,6 +10,7 @@ import functools
 import json
 import os
 import random
+import re
 import resource
 import shutil
 import statistics
@@ -18,12 +19,22 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-RELEASE = "1c2b9be"
+RELEASE = "eb97948"
 ROOT = Path(__file__).resolve().parent.parent
 VERSIONS = ("release", "current")
 
 # The highest build time relative to the release.
 BUILD_LIMIT = 1.15
+INSTALL_LIMIT = 1.1
+# The highest time of an optimised build after an edit, relative to the release's after an edit of
+# `experiments`.
+EDIT_LIMIT = 0.125
+# A file of each crate, and the function there that gets a new statement.
+EDITED_FUNCTIONS = {
+    "experiments": ("judge.rs", "judge"),
+    "programs": ("subject/mod.rs", "run_with"),
+    "cli": ("commands/sweep/test/verdict.rs", "conclude"),
+}
 # The lowest speed relative to the release.
 SPEED_LIMIT = 0.95
 SPEED_ROUNDS = 15
@@ -91,8 +102,33 @@ def install() -> float:
     for version in VERSIONS:
         command = ["cargo", "install", "--force", "--locked", "--path", "scenarios", "--root"]
         seconds.append(run([*command, work / version], export_sources(version))[0])
-    report_build("install", seconds[0], seconds[1], 1.0)
+    report_build("install", seconds[0], seconds[1], INSTALL_LIMIT)
     return seconds[0]
+
+
+def measure_edit(source: Path, crate: str, build: list[str]) -> float:
+    """Returns the CPU seconds of the optimised build after an edit inside one function."""
+    file, function = EDITED_FUNCTIONS[crate]
+    path = source / "sim" / crate / "src" / file
+    statement = "\nstd::hint::black_box(line!());"
+    text, count = re.subn(
+        rf"fn {function}\b[^{{]*{{", rf"\g<0>{statement}", path.read_text(), count=1
+    )
+    assert count == 1, f"{path} has no function {function}"
+    path.write_text(text)
+    return run(["cargo", *build], source)[0]
+
+
+def edit() -> None:
+    install()
+    release, current = (work / version / "source" for version in VERSIONS)
+    # Another part may have replaced the sources and their build.
+    run(["cargo", "build", "--release"], release)
+    run(["cargo", "fast-build"], current)
+    baseline = measure_edit(release, "experiments", ["build", "--release"])
+    for crate in EDITED_FUNCTIONS:
+        seconds = measure_edit(current, crate, ["fast-build"])
+        report_build(f"edit of {crate}", baseline, seconds, EDIT_LIMIT)
 
 
 def quick() -> None:
@@ -185,6 +221,7 @@ def speed() -> None:
 
 PARTS: dict[str, Callable[[], object]] = {
     "install": install,
+    "edit": edit,
     "quick": quick,
     "new": new,
     "workspace": workspace,

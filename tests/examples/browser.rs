@@ -1,5 +1,6 @@
 //! Opens an HTML report in headless Chromium and checks that it works:
-//! `cargo run -p squall-tests --example browser -- report.html [screenshot.png]`.
+//! `target/debug/examples/browser report.html [screenshot.png]`, after
+//! `cargo build --workspace --example browser`.
 //!
 //! The check interacts with the page as a user would, through clicks and key presses. Any console
 //! output fails the check.

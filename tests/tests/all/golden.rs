@@ -1,7 +1,7 @@
 //! Golden tests that record the digest of every scenario for a few seeds.
 //!
 //! A digest in `golden.txt` must only change intentionally. Regenerate the file with
-//! `UPDATE_EXPECT=1 cargo test -p squall-tests golden`. This test executes many runs on each
+//! `UPDATE_EXPECT=1 cargo test --workspace golden`. This test executes many runs on each
 //! thread. `.ci/long golden` checks that runs in separate processes give the same digests.
 
 use expect_test::expect_file;
