@@ -30,8 +30,6 @@ sys.path.append(str(HERE.parent / "programs/long"))
 from benchmark import open_task_clock
 
 Record = dict[str, Any]
-# Gets the CPU seconds that a running command has used, once per second.
-Observer = Callable[[float], None]
 BUGS = load_bugs()
 # Host load must not turn a slow run into a failure.
 HANDLER_TIMEOUT = ["--handler-timeout", "10m"]
@@ -91,9 +89,7 @@ def read_lines(path: Path) -> list[Record]:
     return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
 
 
-def wait_within(
-    process: subprocess.Popen[bytes], clock: int, limit: float, observe: Observer | None = None
-) -> float:
+def wait_within(process: subprocess.Popen[bytes], clock: int, limit: float) -> float:
     """Stops a sweep at `limit` CPU seconds or at an interruption, and returns the seconds used."""
 
     def used() -> float:
@@ -102,20 +98,16 @@ def wait_within(
     while process.poll() is None and used() < limit and not INTERRUPTED.is_set():
         with contextlib.suppress(subprocess.TimeoutExpired):
             process.wait(timeout=1)
-        if observe is not None:
-            observe(used())
     process.send_signal(signal.SIGINT)
     process.wait()
     return used()
 
 
-def measure(
-    start: Callable[[], subprocess.Popen[bytes]], limit: float, observe: Observer | None = None
-) -> tuple[int, float]:
+def measure(start: Callable[[], subprocess.Popen[bytes]], limit: float) -> tuple[int, float]:
     """Runs a sweep for up to `limit` CPU seconds, and returns its exit code and CPU seconds."""
     clock = open_task_clock()
     process = start()
-    cpu = wait_within(process, clock, limit, observe)
+    cpu = wait_within(process, clock, limit)
     os.close(clock)
     return process.returncode, cpu
 

@@ -1,12 +1,17 @@
 """Reads the tables of the web services and of their known bugs, in the directory `services`."""
 
+import dataclasses
 import tomllib
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 
 from catalogue import HERE
 
 DIRECTORY = HERE / "services"
+# The levels of findings.
+FAILURE = "failure"
+WARNING = "warning"
 
 
 @dataclass(frozen=True)
@@ -43,20 +48,36 @@ class Service:
 
 
 @dataclass(frozen=True)
+class Finding:
+    """A failure or a warning of a test. A seed's finding has no operations."""
+
+    level: str
+    signature: str
+    operations: str
+    field: str
+    cpu_seconds: float = dataclasses.field(compare=False)
+
+
+@dataclass(frozen=True)
 class ServiceBug:
     name: str
     service: str
     cause: str
-    operations: list[str]
-    fields: list[str]
-    signature: str = "workload/no-serial-order"
+    level: str = FAILURE
+    signatures: Sequence[str] = ("workload/no-serial-order",)
+    operations: Sequence[str] = ("*",)
+    fields: Sequence[str] = ("*",)
 
-    def explains(self, signature: str, operations: str, differing_field: str) -> bool:
+    def explains(self, finding: Finding) -> bool:
         return (
-            fnmatchcase(signature, self.signature)
-            and operations in self.operations
-            and any(fnmatchcase(differing_field, pattern) for pattern in self.fields)
+            matches_any(finding.signature, self.signatures)
+            and matches_any(finding.operations, self.operations)
+            and matches_any(finding.field, self.fields)
         )
+
+
+def matches_any(text: str, patterns: Sequence[str]) -> bool:
+    return any(fnmatchcase(text, pattern) for pattern in patterns)
 
 
 def load_service_bugs() -> list[ServiceBug]:

@@ -1,173 +1,153 @@
-"""Runs squall on an installed web service. Only this module knows squall's commands and files."""
+"""Runs `squall test` on an installed case, and times its findings from the files that it writes."""
 
+import contextlib
 import json
+import os
+import platform
+import re
 import shutil
+import signal
 import subprocess
 import sys
-import tomllib
-from dataclasses import dataclass, field
+import time
 from pathlib import Path
 
-from campaign import (
-    HANDLER_TIMEOUT,
-    INTERRUPTED,
-    Observer,
-    Record,
-    measure,
-    read_lines,
-    short_hash,
-)
-from service_catalogue import Service
+from campaign import INTERRUPTED, Record
+from catalogue import HERE
+from service_cases import PUBLIC_SECONDS, Case
+from service_catalogue import FAILURE, WARNING, Finding
+from service_results import Key, Result
 
-# The fingerprints of failures include the scenario's path, so it is the same in every run.
-SCENARIO = "scenario.toml"
-DERIVED_SCENARIO = "derived.toml"
-ROWS_DIFFER = "rows-differ"
-EXIT_INTERRUPTED = 130
-# Passed, violated and undecided.
-EXITS_OF_A_SEARCH = (0, 1, 4)
+sys.path.append(str(HERE.parent / "programs/long"))
+from benchmark import open_task_clock
+
+POLL_SECONDS = 0.25
+# A test gets SIGINT after this multiple of `--for`, and SIGKILL if it then outlasts the grace period.
+OVERRUN_LIMIT = 1.25
+GRACE_SECONDS = 60
+# These notices say how much was tested, and nothing about the system.
+COVERAGE_CODES = {None, "remaining-experiments", "failing-writes", "nothing-read-back"}
 
 
-def trial_arguments() -> list[str]:
-    return ["describe", SCENARIO, "--toml"]
+def read_json(path: Path) -> Record:
+    """Returns an empty record for a missing file. squall replaces its files atomically."""
+    try:
+        return dict(json.loads(path.read_text()))
+    except FileNotFoundError:
+        return {}
 
 
-def search_arguments(out: Path) -> list[str]:
-    """Returns the command that is measured. SIGINT stops it at the CPU limit."""
-    command = ["sweep", DERIVED_SCENARIO, "--strategy", "pairs"]
-    return [*command, "--jobs", "1", "--out", str(out), "--json", *HANDLER_TIMEOUT]
+def read_processor() -> str:
+    model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
+    return model[1] if model else platform.machine()
 
 
-@dataclass(frozen=True)
-class Failure:
-    """An experiment that failed."""
-
-    signature: str
-    operations: str
-    field: str
-    # squall's hash of the run's digest, message and group.
-    fingerprint: str
-    cpu_seconds: float
+def identify(experiment: Record) -> str:
+    return json.dumps([experiment.get("requests"), experiment.get("schedule")], sort_keys=True)
 
 
-@dataclass
-class Measurement:
-    trial_cpu_seconds: float
-    # Includes the trial, as do the times of failures.
-    cpu_seconds: float
-    described_operations: int = 0
-    working_operations: int = 0
-    operations_hash: str = ""
-    is_complete: bool = False
-    # The numbers `done` and `planned`, by kind.
-    experiments: dict[str, dict[str, int]] = field(default_factory=dict)
-    events: int = 0
-    simulated_ns: int = 0
-    failures: list[Failure] = field(default_factory=list)
-    # The operations of the experiments with each remark, by field or reason.
-    warned: dict[str, list[str]] = field(default_factory=dict)
-    excused: dict[str, list[str]] = field(default_factory=dict)
-    vacuous: dict[str, list[str]] = field(default_factory=dict)
+class OutputWatcher:
+    """Records the CPU time at which each finding first appears in an output directory."""
+
+    def __init__(self, out: Path) -> None:
+        self.out = out
+        self.findings: list[Finding] = []
+        self.seen_repros: set[Path] = set()
+        self.experiment_times: dict[str, float] = {}
+
+    def add(self, finding: Finding) -> None:
+        if finding not in self.findings:
+            self.findings.append(finding)
+
+    def poll(self, cpu_seconds: float) -> None:
+        # A warning gets its repro only when the test ends, but tried.json has its experiment sooner.
+        for tried in read_json(self.out / "tried.json").get("scenarios", {}).values():
+            for experiment in tried["experiments"]["findings"].values():
+                self.experiment_times.setdefault(identify(experiment), cpu_seconds)
+        for level, pattern in ((FAILURE, "failures/*-*.json"), (WARNING, "warnings/*.json")):
+            for path in sorted(set(self.out.glob(pattern)) - self.seen_repros):
+                self.seen_repros.add(path)
+                if repro := read_json(path):
+                    self.add_repro(level, repro, cpu_seconds)
+
+    def add_repro(self, level: str, repro: Record, cpu_seconds: float) -> None:
+        experiment = repro["plan"]["config"].get("experiment") or {}
+        names = [request["operation"] for request in experiment.get("requests", [])]
+        operations = "+".join(sorted(names))
+        field = (repro.get("cause") or "").removesuffix(f", after {operations}")
+        if level == WARNING:
+            field = experiment["failure"]["field"] if "failure" in experiment else field
+            cpu_seconds = self.experiment_times.get(identify(experiment), cpu_seconds)
+        self.add(Finding(level, repro["signature"], operations, field, cpu_seconds))
+
+    def add_summary(self, result: Result) -> None:
+        test = read_json(self.out / "summary.json").get("test")
+        if test is None:
+            return
+        for notice in test["notices"]:
+            if notice["code"] not in COVERAGE_CODES:
+                self.add(Finding(WARNING, notice["code"], "", "", result.cpu_seconds))
+        operations = test["coverage"]["operations"]
+        result.headline = test["headline"]
+        result.described_operations = len(operations)
+        result.working_operations = [name for name in operations if operations[name]["works"]]
+        result.experiments = test["coverage"]["experiments"]
+        result.seeds = test["seeds"]
 
 
-def read_failure(path: Path, cpu_seconds: float) -> Failure:
-    repro = json.loads(path.read_text())
-    requests = repro["plan"]["config"]["experiment"]["requests"]
-    operations = "+".join(sorted(request["operation"] for request in requests))
-    return Failure(
-        signature=repro["signature"],
-        operations=operations,
-        field=(repro.get("cause") or "").removesuffix(f", after {operations}"),
-        fingerprint=path.stem,
-        cpu_seconds=round(cpu_seconds, 1),
-    )
+def start_test(
+    squall: Path, case: Case, seconds: int, directory: Path, out: Path
+) -> subprocess.Popen[bytes]:
+    """Starts the README's command, with one job and an empty output directory."""
+    shutil.rmtree(out, ignore_errors=True)
+    out.mkdir(parents=True)
+    command = [str(squall), "test", *case.arguments, "--jobs", "1", "--out", str(out)]
+    if seconds != PUBLIC_SECONDS:
+        command += ["--for", f"{seconds}s"]
+    environment = os.environ | {"BUG": case.name if case.planted_bug else ""}
+    with (out / "output.txt").open("w") as output:
+        return subprocess.Popen(
+            command, cwd=directory, env=environment, stdout=output, stderr=output, process_group=0
+        )
 
 
-@dataclass(frozen=True)
-class Search:
-    squall: Path
-    service: Service
-    # Where the service is installed.
-    directory: Path
-    out: Path
+def has_failed_as_expected(case: Case, findings: list[Finding]) -> bool:
+    bug = case.planted_bug
+    failures = [finding for finding in findings if finding.level == FAILURE]
+    return bug is not None and any(map(bug.explains, failures))
 
-    def run_squall(
-        self, name: str, arguments: list[str], limit: float, observe: Observer | None = None
-    ) -> tuple[int, float]:
-        """Returns the exit code and CPU seconds. The output goes to NAME.stdout and NAME.stderr."""
-        errors = self.out / f"{name}.stderr"
-        with (self.out / f"{name}.stdout").open("w") as stdout, errors.open("w") as stderr:
 
-            def start() -> subprocess.Popen[bytes]:
-                command = [str(self.squall), *arguments]
-                return subprocess.Popen(
-                    command, cwd=self.directory, stdout=stdout, stderr=stderr, process_group=0
-                )
-
-            code, cpu = measure(start, limit, observe)
-        if INTERRUPTED.is_set():
-            sys.exit(EXIT_INTERRUPTED)
-        if code not in EXITS_OF_A_SEARCH and cpu < limit:
-            sys.exit(f"{self.service.name}: squall exited with {code}:\n{errors.read_text()}")
-        return code, cpu
-
-    def run(self, limit: float, only: list[str] | None = None) -> Measurement:
-        """Derives the operations, and searches all of them or `only` some, within a CPU limit."""
-        shutil.rmtree(self.out, ignore_errors=True)
-        self.out.mkdir(parents=True)
-        (self.directory / SCENARIO).write_text(self.service.read_scenario())
-        _, cpu = self.run_squall("trial", trial_arguments(), limit)
-        trial_cpu = round(min(cpu, limit), 1)
-        measurement = Measurement(trial_cpu_seconds=trial_cpu, cpu_seconds=trial_cpu)
-        if cpu >= limit:
-            return measurement
-
-        scenario = (self.out / "trial.stdout").read_text()
-        (self.directory / DERIVED_SCENARIO).write_text(scenario)
-        operations: dict[str, Record] = tomllib.loads(scenario)["config"]["operations"]
-        skipped = [name for name in operations if operations[name].get("skip")]
-        derived = [name for name in operations if operations[name].get("derived")]
-        measurement.described_operations = len({*derived, *skipped})
-        measurement.working_operations = measurement.described_operations - len(skipped)
-        measurement.operations_hash = short_hash(json.dumps(operations, sort_keys=True).encode())
-
-        arguments = search_arguments(self.out)
-        warnings = subprocess.check_output([self.squall, "describe", "warnings"], text=True)
-        if ROWS_DIFFER in warnings:
-            # Only a violation has a repro, whose file shows when it was found.
-            arguments.append(f"--set=checks.deny={json.dumps([ROWS_DIFFER])}")
-        if only is not None:
-            ignored = [name for name in derived if name not in only and name not in skipped]
-            arguments.append(f"--set=config.compare.ignore={json.dumps(ignored)}")
-        self.run_experiments(arguments, limit, measurement)
-        return measurement
-
-    def run_experiments(self, arguments: list[str], limit: float, measurement: Measurement) -> None:
-        trial_cpu = measurement.trial_cpu_seconds
-        seen: set[Path] = set()
-
-        def collect_failures(cpu: float) -> None:
-            # squall stores a repro of each failing run as soon as that has ended.
-            for path in sorted(set(self.out.glob("failures/*-*.json")) - seen):
-                seen.add(path)
-                if trial_cpu + cpu <= limit:
-                    measurement.failures.append(read_failure(path, trial_cpu + cpu))
-
-        code, cpu = self.run_squall("search", arguments, limit - trial_cpu, collect_failures)
-        measurement.cpu_seconds = round(min(trial_cpu + cpu, limit), 1)
-        measurement.is_complete = code in EXITS_OF_A_SEARCH and trial_cpu + cpu < limit
-        lines = {line["kind"]: line for line in read_lines(self.out / "search.stdout")}
-        if "experiments" not in lines:
-            errors = (self.out / "search.stderr").read_text()
-            sys.exit(f"{self.service.name}: squall reported no experiments:\n{errors}")
-        experiments = lines["experiments"]
-        measurement.experiments = {
-            kind: count
-            for kind, count in experiments.items()
-            if isinstance(count, dict) and count.keys() == {"done", "planned"}
-        }
-        measurement.warned = experiments["warned"]
-        measurement.excused = experiments["excused"]
-        measurement.vacuous = experiments["vacuous"]
-        measurement.events = lines["sweep"]["events"]
-        measurement.simulated_ns = lines["sweep"]["simulated_ns"]
+def run_test(squall: Path, case: Case, key: Key, directory: Path, out: Path) -> Result:
+    watcher = OutputWatcher(out)
+    clock = open_task_clock()
+    started = time.monotonic()
+    process = start_test(squall, case, key.for_seconds, directory, out)
+    stopped_for = None
+    stopped_at = 0.0
+    try:
+        while True:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(POLL_SECONDS)
+            cpu = round(int.from_bytes(os.read(clock, 8), sys.byteorder) / 1e9, 1)
+            wall = round(time.monotonic() - started, 1)
+            watcher.poll(cpu)
+            if process.returncode is not None or INTERRUPTED.is_set():
+                break
+            if stopped_for is not None:
+                if wall >= stopped_at + GRACE_SECONDS:
+                    break
+                continue
+            if has_failed_as_expected(case, watcher.findings):
+                stopped_for = "finding"
+            elif wall >= OVERRUN_LIMIT * key.for_seconds:
+                stopped_for = "overrun"
+            if stopped_for is not None:
+                stopped_at = wall
+                process.send_signal(signal.SIGINT)
+    finally:
+        if process.poll() is None:
+            os.killpg(process.pid, signal.SIGKILL)
+        os.close(clock)
+    result = Result(key, read_processor(), cpu, wall, process.wait(), stopped_for, watcher.findings)
+    watcher.add_summary(result)
+    return result

@@ -1,252 +1,169 @@
 #!/usr/bin/env python3
-"""Measures what squall finds in public web services within a given CPU time.
+"""Measures what `squall test` finds in planted bugs and in public services.
 
-`run` appends the result of each service to a file, and skips the services that this file already
-has for the same squall, settings and time. `compare` runs a few experiments with two binaries, and
-exits with 1 if their operations or results differ.
+`run` builds the working tree, tests the cases that have no result for that binary yet, and prints
+the `table`. Both exit with 1 if a result is worse than the release's. `compare` runs a few
+experiments of public services with two binaries, and exits with 1 if they differ at all.
 """
 
 import argparse
 import fcntl
-import json
 import os
+import queue
+import shutil
 import signal
+import subprocess
 import sys
-import tomllib
-from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import asdict, dataclass
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from campaign import INTERRUPTED, Record, read_lines, short_hash
+from campaign import INTERRUPTED, short_hash
 from catalogue import HERE
-from service_catalogue import Service, load_service_bugs, load_services
-from service_install import install
-from service_search import Failure, Measurement, Search
+from service_cases import PUBLIC, SERVICES, Case, load_cases, name_twin
+from service_report import print_report
+from service_results import Key, load_results, store_result
+from service_samples import EXITS_OF_A_SEARCH, compare_binaries
+from service_search import run_test
 
-SERVICES = load_services()
-BUGS = load_service_bugs()
-# A sample takes far less, even with a debug build.
-SAMPLE_LIMIT_SECONDS = 1800.0
-
-
-@dataclass(frozen=True)
-class Key:
-    """Identifies a search, so that it is not repeated."""
-
-    service: str
-    version: str
-    settings_hash: str
-    label: str
-    limit_seconds: float
+CASES = load_cases()
+ROOT = HERE.parents[1]
+TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+RELEASE_RESULTS = HERE / "services/results/eb979483.jsonl"
+CURRENT_RESULTS = HERE / "services/results/current.jsonl"
+CORES = sorted(os.sched_getaffinity(0))
+EXIT_INTERRUPTED = 130
 
 
-Results = dict[Key, Measurement]
+def log(message: str) -> None:
+    print(message, file=sys.stderr, flush=True)
 
 
-def load_results(path: Path) -> Results:
-    results = {}
-    for record in read_lines(path):
-        fields = record["measurement"]
-        fields["failures"] = [Failure(**failure) for failure in fields["failures"]]
-        results[Key(**record["key"])] = Measurement(**fields)
-    return results
+def select_cases(names: list[str]) -> list[Case]:
+    """Returns the named cases with their twins, or all cases if there are no names."""
+    selected = [case for case in CASES if not names or case.selectors & set(names)]
+    twins = {name_twin(case.system) for case in selected}
+    return [case for case in CASES if case in selected or case.name in twins]
 
 
-@contextmanager
-def lock_service(service: Service, cache: Path) -> Iterator[None]:
-    """Keeps other calls of this script out of the service's directory."""
+def build_squall() -> Path:
+    if subprocess.call(["cargo", "fast-build", "--locked"], cwd=ROOT) != 0:
+        sys.exit("the working tree does not build")
+    return TARGET / "release/squall"
+
+
+def install_systems(cases: list[Case], cache: Path) -> dict[str, Path]:
+    """Returns the directory of each system."""
     cache.mkdir(parents=True, exist_ok=True)
-    with (cache / f"{service.name}.lock").open("w") as file:
-        fcntl.flock(file, fcntl.LOCK_EX)
-        yield
+    systems = {case.system: case for case in cases}
+    with (cache / "install.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        return {system: case.install(cache) for system, case in systems.items()}
 
 
-@dataclass(frozen=True)
-class Benchmark:
-    squall: Path
-    label: str
-    cache: Path
-    results: Path
+def run_cases(cases: list[Case], squall: Path, arguments: argparse.Namespace) -> None:
+    """Tests the cases that lack a result, each on a core of its own."""
+    squall_hash = short_hash(squall.read_bytes())
+    keys = {
+        case.name: Key(case.name, case.hash_inputs(), squall_hash, arguments.time or case.seconds)
+        for case in cases
+    }
+    # A test that ended with an error is repeated, since the host may have caused that.
+    finished = {
+        result.key
+        for result in load_results(arguments.results).values()
+        if result.stopped_for or result.exit_code in EXITS_OF_A_SEARCH
+    }
+    pending = [case for case in cases if keys[case.name] not in finished]
+    pending.sort(key=lambda case: -case.seconds)
+    log(f"{len(pending)} of {len(cases)} cases have no result for this binary")
+    directories = install_systems(pending, arguments.cache)
+    free_cores: queue.Queue[int] = queue.Queue()
+    for core in CORES:
+        free_cores.put(core)
 
-    def measure(
-        self, service: Service, limit: float, only: list[str] | None = None
-    ) -> tuple[Key, Measurement]:
-        """Returns the stored result of a search, which first runs if there is none."""
-        settings = [tomllib.loads(service.read_scenario()), only]
-        settings_hash = short_hash(json.dumps(settings, sort_keys=True).encode())
-        key = Key(service.name, service.version, settings_hash, self.label, limit)
-        with lock_service(service, self.cache):
-            measurement = load_results(self.results).get(key)
-            if measurement is None:
-                name = f"{service.name}-{self.label}-{limit:g}s-{settings_hash}"
-                out = self.cache / "runs" / name
-                print(f"{service.name} {service.version}: {out}", file=sys.stderr, flush=True)
-                search = Search(self.squall, service, install(service, self.cache), out)
-                measurement = search.run(limit, only)
-                record = {"key": asdict(key), "measurement": asdict(measurement)}
-                with self.results.open("a") as file:
-                    print(json.dumps(record), file=file)
-        return key, measurement
+    def pin_thread() -> None:
+        os.sched_setaffinity(0, {free_cores.get()})
 
+    def run_case(case: Case) -> None:
+        if INTERRUPTED.is_set():
+            return
+        out = arguments.cache / "runs" / arguments.results.stem / case.name
+        log(f"{case.name}: writes {out}/output.txt")
+        result = run_test(squall, case, keys[case.name], directories[case.system], out)
+        if not INTERRUPTED.is_set():
+            store_result(arguments.results, result)
+            log(f"{case.name}: {result.headline or f'exit {result.exit_code} without a result'}")
 
-def print_table(headings: list[str], rows: list[list[str]]) -> None:
-    print(f"| {' | '.join(headings)} |")
-    print("|---" * len(headings) + "|")
-    for row in rows:
-        print(f"| {' | '.join(row)} |")
-    print()
-
-
-def print_searches(results: Results) -> None:
-    kinds = sorted({kind for measurement in results.values() for kind in measurement.experiments})
-    rows = []
-    for key, measurement in results.items():
-        row = [f"{key.service} {key.version}", key.label]
-        row.append(f"{measurement.working_operations} of {measurement.described_operations}")
-        row += [f"{measurement.trial_cpu_seconds:.0f}", f"{measurement.cpu_seconds:.0f}"]
-        for kind in kinds:
-            count = measurement.experiments.get(kind, {"done": 0, "planned": 0})
-            row.append(f"{count['done']} of {count['planned']}")
-        rows.append(row)
-    print_table(["service", "squall", "operations", "trial CPU s", "CPU s", *kinds], rows)
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: INTERRUPTED.set())
+    with ThreadPoolExecutor(arguments.cores, initializer=pin_thread) as pool:
+        list(pool.map(run_case, pending))
 
 
-def list_bugs(service: str, failure: Failure) -> list[str]:
-    return [
-        bug.name
-        for bug in BUGS
-        if bug.service == service
-        and bug.explains(failure.signature, failure.operations, failure.field)
-    ]
-
-
-def print_known_bugs(results: Results) -> None:
-    rows = []
-    for bug in BUGS:
-        for key, measurement in results.items():
-            if key.service != bug.service:
-                continue
-            times = [
-                failure.cpu_seconds
-                for failure in measurement.failures
-                if bug.name in list_bugs(key.service, failure)
-            ]
-            seconds = min(times, default=key.limit_seconds)
-            rows.append([bug.name, key.label, "yes" if times else "no", f"{seconds:.0f}"])
-    print_table(["known bug", "squall", "found", "CPU s"], rows)
-
-
-def print_other_groups(results: Results) -> None:
-    rows = []
-    for key, measurement in results.items():
-        groups: dict[tuple[str, str], list[Failure]] = {}
-        for failure in measurement.failures:
-            if not list_bugs(key.service, failure):
-                groups.setdefault((failure.signature, failure.field), []).append(failure)
-        for (signature, field), failures in groups.items():
-            operations = ", ".join(sorted({failure.operations for failure in failures}))
-            first = f"{failures[0].cpu_seconds:.0f}"
-            rows.append([key.service, key.label, signature, f"`{field}`", operations, first])
-        for field, names in measurement.warned.items():
-            rows.append([key.service, key.label, "warning", f"`{field}`", ", ".join(names), ""])
-    print_table(["service", "squall", "other group", "field", "operations", "CPU s"], rows)
-
-
-def print_report(results: Results) -> None:
-    print_searches(results)
-    print_known_bugs(results)
-    print_other_groups(results)
-
-
-def without_times(measurement: Measurement) -> Record:
-    """Returns the part of a complete search that is deterministic."""
-    record = asdict(measurement)
-    del record["trial_cpu_seconds"], record["cpu_seconds"]
-    for failure in record["failures"]:
-        del failure["cpu_seconds"]
-    record["failures"].sort(key=lambda failure: failure["fingerprint"])
-    return record
-
-
-def compare(service: Service, binaries: list[Path], cache: Path) -> bool:
-    """Returns whether two binaries have the same results on the service's sample."""
-    records = []
-    for squall in binaries:
-        label = short_hash(squall.read_bytes())
-        benchmark = Benchmark(squall, label, cache, cache / "samples.jsonl")
-        _, measurement = benchmark.measure(service, SAMPLE_LIMIT_SECONDS, service.sample)
-        if not measurement.is_complete:
-            sys.exit(f"{service.name}: {squall} did not complete the sample")
-        records.append(without_times(measurement))
-    first, second = records
-    differences = [name for name in first if first[name] != second[name]]
-    for name in differences:
-        print(f"{service.name}: `{name}` differs")
-        for squall, record in zip(binaries, records, strict=True):
-            print(f"  {squall}: {json.dumps(record[name])}")
-    if not differences:
-        experiments = sum(count["done"] for count in first["experiments"].values())
-        print(
-            f"{service.name}: equal; operations {first['operations_hash']},"
-            f" {experiments} experiments, {first['events']} events,"
-            f" {len(first['failures'])} failures"
-        )
-    return not differences
+def resolve(path: str) -> Path:
+    return Path(path).resolve()
 
 
 def parse_arguments() -> argparse.Namespace:
-    target = Path(os.environ.get("CARGO_TARGET_DIR", HERE.parents[1] / "target"))
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
     add("action", choices=["install", "run", "table", "compare"])
-    add("services", nargs="*", metavar="SERVICE", help="names in services.toml; by default all")
-    add("--squall", type=Path, default=target / "release/squall", help="the squall binary")
-    add("--against", type=Path, help="with `compare`: the other binary")
-    add("--cache", type=Path, default=target / "services", help="where packages and runs are kept")
-    add("--results", type=Path, help="the file of results; by default in the cache")
-    add("--cap", type=float, default=5, help="CPU minutes for each service")
-    add("--label", help="the name of this squall in the results; by default a hash of it")
+    add("names", nargs="*", metavar="NAME", help="small, public, a group, a system or a case")
+    add("--squall", type=resolve, help="an optimised binary; by default the working tree's")
+    add("--results", type=resolve, default=CURRENT_RESULTS, help="the file of its results")
+    add("--against", type=resolve, help="results to replace the release's; for `compare`, a binary")
+    add("--for", dest="time", type=int, metavar="SECONDS", help="another time for each test")
+    add("--cores", type=int, default=1, help="how many cases run at once")
+    add("--cache", type=resolve, default=TARGET / "services", help="keeps packages and runs")
     arguments = parser.parse_intermixed_args()
-    for name in arguments.services:
-        if name not in SERVICES:
-            parser.error(f"no service named {name}; expected one of: {' '.join(SERVICES)}")
-    if (arguments.action == "compare") != (arguments.against is not None):
-        parser.error("`compare` and --against need each other")
-    if arguments.cap <= 0:
-        parser.error("--cap must be positive")
-    if arguments.action in ("run", "compare"):
-        for binary in filter(None, [arguments.squall, arguments.against]):
-            if not binary.is_file():
-                parser.error(f"there is no binary {binary}")
+    known = {name for case in CASES for name in case.selectors}
+    if arguments.action == "compare":
+        known = {PUBLIC, *SERVICES}
+        arguments.names = arguments.names or [PUBLIC]
+        if arguments.against is None:
+            parser.error("`compare` needs --against")
+    for name in arguments.names:
+        if name not in known:
+            parser.error(f"no case named {name}; expected one of: {' '.join(sorted(known))}")
+    if arguments.time is not None and arguments.time <= 0:
+        parser.error("--for must be positive")
+    if not 1 <= arguments.cores <= len(CORES):
+        parser.error(f"--cores must be between 1 and {len(CORES)}")
+    table = arguments.results if arguments.action == "table" else None
+    for path in filter(None, [arguments.squall, arguments.against, table]):
+        if not path.is_file():
+            parser.error(f"there is no file {path}")
     return arguments
 
 
 def main() -> int:
     arguments = parse_arguments()
-    cache, squall = arguments.cache.resolve(), arguments.squall.resolve()
-    results = arguments.results or cache / "results.jsonl"
-    names = arguments.services or list(SERVICES)
-    services = [SERVICES[name] for name in names]
+    cases = select_cases(arguments.names)
     if arguments.action == "install":
-        for service in services:
-            with lock_service(service, cache):
-                print(install(service, cache))
+        print(*install_systems(cases, arguments.cache).values(), sep="\n")
         return 0
-    if arguments.action == "table":
-        stored = load_results(results)
-        print_report({key: stored[key] for key in stored if key.service in names})
-        return 0
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda *_: INTERRUPTED.set())
     if arguments.action == "compare":
-        binaries = [arguments.against.resolve(), squall]
-        are_equal = [compare(service, binaries, cache) for service in services]
+        squall = arguments.squall or build_squall()
+        are_equal = [
+            compare_binaries(SERVICES[name], directory, arguments.against, squall)
+            for name, directory in install_systems(cases, arguments.cache).items()
+        ]
         return 0 if all(are_equal) else 1
-    label = arguments.label or short_hash(squall.read_bytes())
-    benchmark = Benchmark(squall, label, cache, results)
-    print_report(dict(benchmark.measure(service, 60.0 * arguments.cap) for service in services))
-    return 0
+    if arguments.action == "run":
+        arguments.cache.mkdir(parents=True, exist_ok=True)
+        # The tests use a copy, so that a later build cannot change the binary between them.
+        with tempfile.TemporaryDirectory(dir=arguments.cache) as scratch:
+            squall = Path(scratch) / "squall"
+            shutil.copy(arguments.squall or build_squall(), squall)
+            run_cases(cases, squall, arguments)
+        if INTERRUPTED.is_set():
+            return EXIT_INTERRUPTED
+    earlier, later = arguments.against or RELEASE_RESULTS, arguments.results
+    builds = {earlier.stem: load_results(earlier)}
+    if later != earlier:
+        builds[str(later) if later.stem in builds else later.stem] = load_results(later)
+    return 1 if print_report(cases, builds) else 0
 
 
 if __name__ == "__main__":
