@@ -9,9 +9,6 @@ PATH=$tools/rust/bin:$PATH$(printf ':%s' "$tools"/{actionlint,cargo-deny,go,lych
 # A step may install a tool that hides another, so the shell must not cache the paths of commands.
 set +h
 
-# Each configuration is built once, so incremental compilation would only cost time.
-export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
-
 times=$target/ci-$(basename "$0")-times.txt
 
 reset_times() {
@@ -34,6 +31,37 @@ step() (
   status=$?
   ((status == 0)) || printf '\n=== FAILED: %s\n' "$*"
   exit "$status"
+)
+
+# Usage: check_parts ARGUMENT...; exits unless each argument is in the caller's array `parts`.
+# shellcheck disable=SC2154
+check_parts() {
+  local part
+  if [[ $* == --list ]]; then
+    printf '%s\n' "${parts[@]}"
+    exit
+  fi
+  for part in "$@"; do
+    if [[ ! $part =~ ^[a-z0-9]+$ || " ${parts[*]} " != *" $part "* ]]; then
+      printf '%s: no part named %s; expected one of: %s\n' "$0" "$part" "${parts[*]}" >&2
+      exit 2
+    fi
+  done
+}
+
+# Usage: run_parts NAME...; runs each function part_NAME until its first error, and fails at the end
+# if any has failed.
+run_parts() (
+  failed=()
+  set +e
+  for part in "$@"; do
+    # A condition such as `||` would turn off `set -e` in the part.
+    (set -e && "part_$part")
+    status=$?
+    ((status == 0)) || failed+=("$part")
+  done
+  ((${#failed[@]} == 0)) || printf '\n=== FAILED: %s %s\n' "$0" "${failed[*]}"
+  ((${#failed[@]} == 0))
 )
 
 # Usage: in_two_lanes FIRST SECOND; runs two functions at once, each until its first error, and

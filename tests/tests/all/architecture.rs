@@ -49,12 +49,15 @@ const ALLOWED_FOR_PROTOCOLS: &[&str] = &["squall", "squall-shared", "squall-raft
 /// The crates that may depend on any other crate: the protocol registry and the tests.
 const UNRESTRICTED: [&str; 3] = ["squall-protocols", "squall-tests", "squall-program-tests"];
 
-/// Maps each crate to its workspace dependencies, including the features that enable them.
-fn dependency_graph() -> BTreeMap<String, Vec<String>> {
+fn read_packages() -> Vec<Value> {
     let printed = cargo_stdout(&["metadata", "--no-deps", "--format-version", "1", "--locked"]);
     let metadata: Value = serde_json::from_str(&printed).expect("cargo prints JSON");
-    let packages = metadata["packages"].as_array().expect("a list of packages");
-    packages
+    metadata["packages"].as_array().expect("a list of packages").clone()
+}
+
+/// Maps each crate to its workspace dependencies, including the features that enable them.
+fn dependency_graph() -> BTreeMap<String, Vec<String>> {
+    read_packages()
         .iter()
         .map(|package| (json_string(&package["name"]), workspace_dependencies(package)))
         .collect()
@@ -133,4 +136,19 @@ fn every_external_dependency_has_justifying_comment() {
     let lines = table.lines().filter(|line| !line.is_empty() && !line.contains("path ="));
     let uncommented: Vec<&str> = lines.filter(|line| !line.contains("# ")).collect();
     assert_eq!(uncommented, Vec::<&str>::new());
+}
+
+/// The parts of `.ci/run` select test binaries by name, so a new one would otherwise never run.
+#[test]
+fn gate_runs_every_test_binary() {
+    let commands = read(".ci/run") + &read(".cargo/config.toml");
+    let words: Vec<&str> = commands.split([' ', '\n', '"']).collect();
+    for package in read_packages() {
+        let targets = package["targets"].as_array().expect("a list of targets");
+        for target in targets.iter().filter(|target| target["kind"][0] == "test") {
+            let name = json_string(&target["name"]);
+            let is_selected = words.windows(2).any(|pair| pair == ["--test", name.as_str()]);
+            assert!(is_selected, "no part of .ci/run has `--test {name}`");
+        }
+    }
 }
