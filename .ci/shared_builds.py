@@ -10,11 +10,13 @@ import json
 import os
 import subprocess
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 ROOT = Path(__file__).resolve().parent.parent
 CORE_CRATES = ("checkers", "check", "engine", "explore", "tracer")
+TEST_BINARIES = ("all", "engine", "models", "processes", "programs", "suite", "traced", "uses")
 GATE_TESTS = "test --workspace" + "".join(f" --exclude=squall-{name}" for name in CORE_CRATES)
 
 # The first command of each build, and the commands that must reuse its libraries.
@@ -25,7 +27,7 @@ BUILDS = {
     "build": ["test -p squall-protocols"],
     "test --workspace": [
         "debug-build",
-        "test --workspace --test programs",
+        *(f"test --workspace --test {name}" for name in TEST_BINARIES),
         "test --workspace --lib",
         "test --workspace --doc",
         "build --workspace --example conformance",
@@ -49,14 +51,30 @@ class Library:
     package_id: str
     features: frozenset[str]
     profile: str
+    # With `lto = "off"`, a library that only macros and build scripts use gets other flags.
+    is_linked: bool
     dependencies_hash: int
+
+
+def find_linked_units(graph: dict[str, Any]) -> set[int]:
+    """Returns the indices of the units that become part of the selected targets."""
+    linked = set()
+    pending = list(graph["roots"])
+    while pending:
+        index = pending.pop()
+        unit = graph["units"][index]
+        if index not in linked and unit["target"]["kind"][0] not in ("proc-macro", "custom-build"):
+            linked.add(index)
+            pending += [edge["index"] for edge in unit["dependencies"]]
+    return linked
 
 
 def list_libraries(command: str) -> set[Library]:
     arguments = ["cargo", *command.split(), "--locked", "-Zunstable-options", "--unit-graph"]
     # A stable Cargo prints the graph only with this variable.
     environment = {**os.environ, "RUSTC_BOOTSTRAP": "1"}
-    units = json.loads(subprocess.check_output(arguments, cwd=ROOT, env=environment))["units"]
+    graph = json.loads(subprocess.check_output(arguments, cwd=ROOT, env=environment))
+    units, linked = graph["units"], find_linked_units(graph)
 
     @functools.cache
     def describe(index: int) -> Library:
@@ -68,6 +86,7 @@ def list_libraries(command: str) -> set[Library]:
             features=frozenset(unit["features"]),
             # The profiles `dev` and `test` differ only in their names.
             profile=json.dumps({**unit["profile"], "name": None}),
+            is_linked=index in linked,
             dependencies_hash=hash(dependencies),
         )
 
@@ -80,14 +99,18 @@ def list_libraries(command: str) -> set[Library]:
 
 def describe_repeats(built: set[Library], needed: set[Library]) -> list[str]:
     """Returns a line for each needed library that has been built with other settings."""
-    earlier = {library.package_id: library for library in built}
     lines = []
     for library in needed - built:
-        if library.package_id not in earlier:
+        copies = [copy for copy in built if copy.package_id == library.package_id]
+        if not copies:
             continue
-        features = sorted(library.features ^ earlier[library.package_id].features)
-        reason = f": the features {', '.join(features)} differ" if features else ""
-        lines.append(f"  {library.name}{reason}")
+        nearest = min(copies, key=lambda copy: len(copy.features ^ library.features))
+        if features := sorted(nearest.features ^ library.features):
+            lines.append(f"  {library.name}: the features {', '.join(features)} differ")
+        elif replace(library, is_linked=not library.is_linked) in built:
+            lines.append(f"  {library.name}: one command needs it only at build time")
+        else:
+            lines.append(f"  {library.name}")
     return sorted(lines)
 
 
