@@ -76,7 +76,7 @@ class OutputWatcher:
         operations = "+".join(sorted(names))
         field = (repro.get("cause") or "").removesuffix(f", after {operations}")
         if level == WARNING:
-            field = experiment["failure"]["field"] if "failure" in experiment else field
+            field = experiment.get("failure", {}).get("field", field)
             cpu_seconds = self.experiment_times.get(identify(experiment), cpu_seconds)
         self.add(Finding(level, repro["signature"], operations, field, cpu_seconds))
 
