@@ -130,7 +130,7 @@ pub(crate) fn evaluate(trial: &Trial, verdict: &mut Verdict) {
     }
     let calls = [&own[own.len().saturating_sub(POINTS_MAX)..], &later].concat();
     let class = trial.replies[&0].class;
-    verdict.comparison.survey = serde_json::json!(Survey { class, calls, ..Survey::default() });
+    verdict.result.survey = Some(Survey { class, calls, ..Survey::default() });
 }
 
 /// Warns if another service has accepted fewer calls on a route than in the reference. `context`

@@ -73,4 +73,4 @@ pub use system::{
 pub use tables::{Row, Table, Tables};
 pub use trial::{Class, Reply, Trial};
 pub use variants::vary;
-pub use verdict::{Failure, Reason, Verdict};
+pub use verdict::{ExperimentResult, Failure, Reason, Verdict};

@@ -7,12 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use squall_config::programs::is_default;
 use squall_engine::plan::Plan;
-use squall_engine::run::Outcome;
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::PlanKey;
-
-/// The key of a failure in `Comparison::survey`, which carries it out of the run.
-const KEY: &str = "failure";
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -58,7 +54,7 @@ impl RecordedFailure {
     }
 
     pub(crate) fn store_in(&self, verdict: &mut Verdict) {
-        verdict.comparison.survey = json!({ KEY: self });
+        verdict.result.failure = Some(self.clone());
     }
 
     /// Withdraws a verdict that does not show that this failure is gone.
@@ -102,9 +98,8 @@ impl RecordedFailure {
 }
 
 /// If an experiment has failed or warned, adds that to its plan. The plan then fails in both cases.
-pub fn record_failure(plan: &mut Plan, outcome: &Outcome) {
-    let comparison = outcome.stats.observations().comparison.unwrap_or_default();
-    if let Ok(Some(failure)) = Option::<RecordedFailure>::deserialize(&comparison.survey[KEY])
+pub fn record_failure(plan: &mut Plan, result: &crate::ExperimentResult) {
+    if let Some(failure) = result.failure.clone()
         && let Some(experiment) = Experiment::of_plan(plan)
     {
         let experiment = Experiment { failure: Some(failure), ..experiment };

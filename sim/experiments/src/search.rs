@@ -10,10 +10,10 @@ use crate::kinds::{KINDS, Name, Role, STANDALONE_KINDS, Schedule, list_for_calls
 use crate::operations::{is_read, is_write, list_usable};
 use crate::planning::{Entry, Operations, Planning, Selected, Stage, Surveyed, is_in_shard};
 use crate::queue::Queue;
-use crate::screening::{Screening, Suspect};
+use crate::screening::Suspect;
 use crate::summary::Covered;
 use crate::survey::{self, Survey};
-use crate::{Class, Experiment, Summary};
+use crate::{Class, Experiment, ExperimentResult, Summary};
 use squall_config::programs::Config;
 use squall_engine::digest::FixedHasher;
 use squall_engine::plan::Plan;
@@ -69,6 +69,7 @@ pub(crate) struct RunResult {
     pub(crate) violation: Option<String>,
     pub(crate) comparison: Comparison,
     pub(crate) is_effective: bool,
+    pub(crate) result: ExperimentResult,
 }
 
 /// An experiment of this shard, whether it has run or not.
@@ -361,7 +362,7 @@ impl Search {
         }
     }
 
-    pub fn record(&mut self, ticket: Ticket, outcome: &Outcome) {
+    pub fn record(&mut self, ticket: Ticket, outcome: &Outcome, result: ExperimentResult) {
         let observations = outcome.stats.observations();
         let cause = outcome.cause.as_deref().unwrap_or_default();
         let result = RunResult {
@@ -369,13 +370,14 @@ impl Search {
             violation: outcome.violation().map(|own| format!("{} {cause}", own.signature())),
             comparison: observations.comparison.unwrap_or_default(),
             is_effective: observations.effective_experiments == Some(1),
+            result,
         };
         self.record_result(ticket, &result);
     }
 
     pub(crate) fn record_result(&mut self, ticket: Ticket, result: &RunResult) {
         let Ticket { identity, experiment, is_repetition } = ticket;
-        let RunResult { has_passed, violation, comparison, is_effective } = result;
+        let RunResult { has_passed, violation, comparison, is_effective, result } = result;
         let has_failed = !has_passed || comparison.warning.is_some();
         let name = match (comparison.operations.as_str(), experiment.schedule.name()) {
             ("", Some(kind)) if experiment.requests.is_empty() => kind.noun.to_string(),
@@ -390,10 +392,10 @@ impl Search {
         } else if self.open_surveys.remove(&identity)
             || self.history.surveys.remove(&identity).is_some()
         {
-            let survey = Survey::of_comparison(comparison);
+            let survey = result.survey.clone();
             self.history.surveys.extend(survey.map(|survey| (identity, survey)));
             self.plan_surveyed();
-        } else if let Some(screening) = Screening::of_comparison(comparison) {
+        } else if let Some(screening) = result.screening.clone() {
             let has_suspects = !screening.suspects.is_empty();
             self.history.screening.merge(screening);
             if has_suspects {

@@ -10,7 +10,6 @@ use crate::planning::{Entry, Planning, Stage};
 use crate::references::Variation;
 use crate::{Class, Point, Step, Trial, Verdict, requests};
 use serde::{Deserialize, Serialize};
-use squall_engine::sim::Comparison;
 use squall_engine::subject::PlanError;
 use std::collections::BTreeSet;
 
@@ -97,7 +96,7 @@ pub(crate) fn evaluate(
     }
     let (class, has_go_server) = (reply.class, trial.go_server.is_some());
     let survey = Survey { class, changed, has_go_server, ..Survey::of_steps(&trial.steps) };
-    verdict.comparison.survey = serde_json::json!(survey);
+    verdict.result.survey = Some(survey);
     Ok(())
 }
 
@@ -144,12 +143,6 @@ impl Survey {
     /// Returns true if a read or a statement shows that the request changes data.
     pub(crate) fn has_effect(&self) -> bool {
         !self.changed.is_empty() || self.class == Class::Succeeded && self.writes_tables()
-    }
-
-    /// Returns the survey that [`evaluate`] has stored. An outcome has it as JSON, because outcomes
-    /// also come from other processes, and the engine cannot name this type.
-    pub(crate) fn of_comparison(comparison: &Comparison) -> Option<Survey> {
-        Option::deserialize(&comparison.survey).ok()?
     }
 
     /// Returns the points of holds, in the order in which they are tried.

@@ -4,10 +4,8 @@ use crate::Experiment;
 use crate::experiment::Request;
 use crate::kinds::Role;
 use crate::recorded_failure::RecordedFailure;
-use crate::survey::Survey;
 use squall_config::programs::Config;
 use squall_engine::plan::Plan;
-use squall_engine::run::Outcome;
 
 /// Runs the plan of an experiment, and then its requests on every other schedule of the same kind.
 /// Stops when `run` returns `None`.
@@ -15,7 +13,7 @@ use squall_engine::run::Outcome;
 pub fn vary(
     plan: &Plan,
     field: Option<&str>,
-    run: &mut dyn FnMut(Plan) -> Option<Outcome>,
+    run: &mut dyn FnMut(Plan) -> Option<crate::ExperimentResult>,
 ) -> Option<()> {
     let (mut own, config) = (Experiment::of_plan(plan)?, Config::of_plan(plan)?);
     // The cause of a difference in statuses is the experiment's name.
@@ -34,8 +32,7 @@ pub fn vary(
             failure: None,
             ..own.clone()
         };
-        let comparison = run(survey.to_plan(plan))?.stats.observations().comparison?;
-        surveys.push(Survey::of_comparison(&comparison)?);
+        surveys.push(run(survey.to_plan(plan))?.survey?);
     }
     for variant in kind.list_variants(&own, &surveys) {
         if variant != own {

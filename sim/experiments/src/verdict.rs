@@ -11,6 +11,7 @@ pub(crate) const DIFFERENCES_MAX: usize = 12;
 #[derive(Clone, Debug, Default)]
 pub struct Verdict {
     pub comparison: Comparison,
+    pub result: ExperimentResult,
     pub masked: Vec<String>,
     /// Whether the comparison could have failed.
     pub is_effective: bool,
@@ -19,6 +20,14 @@ pub struct Verdict {
     pub is_recorded_warning: bool,
     /// Why there is no verdict.
     pub undecided: Option<String>,
+}
+
+/// What later experiments and repros need from a run.
+#[derive(Clone, Debug, Default)]
+pub struct ExperimentResult {
+    pub(crate) survey: Option<crate::survey::Survey>,
+    pub(crate) screening: Option<crate::screening::Screening>,
+    pub(crate) failure: Option<crate::recorded_failure::RecordedFailure>,
 }
 
 /// What a difference from the references means.

@@ -1,6 +1,7 @@
 //! What planning and shrinking need to know about the operations that a scenario declares.
 
 use super::RunOptions;
+use super::handles::RunHandles;
 use crate::config::plan::Plan;
 use crate::config::scenario::Document;
 use crate::config::scenario::ScenarioError;
@@ -47,11 +48,13 @@ pub trait DeclaredOperations {
     }
 
     /// Calls `run` with every schedule of the requests in an experiment's plan, until it returns
-    /// `None`. `field` is the one in which the experiment has failed.
+    /// `None`. `field` is the one in which the experiment has failed. `handles` are those of
+    /// the runs.
     fn vary_experiment(
         &self,
         _: &Plan,
         _field: Option<&str>,
+        _handles: &RunHandles,
         _run: &mut dyn FnMut(Plan) -> Option<Outcome>,
     ) {
     }

@@ -48,7 +48,7 @@ pub(crate) fn evaluate_survey(trial: &Trial, verdict: &mut Verdict) {
     let locks =
         trial.steps.iter().filter(|step| step.syscall.is_some() && Some(&step.node) == server);
     let points = locks.filter_map(|step| step.point.clone()).rev().take(LOCKS_MAX).collect();
-    verdict.comparison.survey = serde_json::json!(Survey { points, ..Survey::default() });
+    verdict.result.survey = Some(Survey { points, ..Survey::default() });
 }
 
 /// Lists the stalls of a pair, given the locks of its first request.

@@ -16,7 +16,6 @@ use crate::script::Script;
 use crate::search::hash;
 use crate::{Trial, Verdict, pairing, requests};
 use serde::{Deserialize, Serialize};
-use squall_engine::sim::Comparison;
 use squall_engine::subject::PlanError;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,10 +53,6 @@ impl Suspect {
 }
 
 impl Screening {
-    pub(crate) fn of_comparison(comparison: &Comparison) -> Option<Screening> {
-        Screening::deserialize(&comparison.survey).ok()
-    }
-
     pub(crate) fn merge(&mut self, mut other: Screening) {
         self.clean.append(&mut other.clean);
         for (key, suspect) in other.suspects {
@@ -174,7 +169,7 @@ impl Standalone for Screen {
         trial: &Trial,
         verdict: &mut Verdict,
     ) -> Result<(), PlanError> {
-        verdict.comparison.survey = serde_json::json!(trial.screening);
+        verdict.result.screening = Some(trial.screening.clone());
         Ok(())
     }
 }

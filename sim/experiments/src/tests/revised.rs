@@ -164,7 +164,7 @@ fn verdict_after_edit(broken: &Service, edited: &Service, mut experiment: Value)
     experiment["revision"] = 1.into();
     let mut plan = broken.plan();
     plan.config["experiment"] = experiment;
-    let failure = broken.judge(&plan).comparison.survey["failure"].take();
+    let failure = json!(broken.judge(&plan).result.failure);
     plan.config["experiment"]["failure"] = failure;
     let transcript = format_verdict(&edited.judge(&plan));
     transcript.lines().find(|line| !line[1..].starts_with(": ")).unwrap().to_string()

@@ -26,6 +26,7 @@ fn finish(search: &mut Search, service: &Service, (ticket, plan): (Ticket, Plan)
         violation,
         comparison: verdict.comparison,
         is_effective: verdict.is_effective,
+        result: verdict.result,
     };
     search.record_result(ticket, &result);
     Experiment::of_plan(&plan).unwrap()

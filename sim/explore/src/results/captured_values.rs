@@ -100,15 +100,10 @@ impl CapturedValues {
             *name = self.hide(name);
         }
         let mut observations = outcome.stats.observations();
-        // Later experiments are made from the survey, and no output shows it.
-        let survey = observations.comparison.as_mut().map(|comparison| comparison.survey.take());
         let mut json = serde_json::json!(observations);
         self.hide_in_json(&mut json);
         // The round trip fails only if a value equals the text of a duration.
         observations = serde_json::from_str(&json.to_string()).unwrap_or(observations);
-        if let Some((comparison, survey)) = observations.comparison.as_mut().zip(survey) {
-            comparison.survey = survey;
-        }
         outcome.stats.set_observations(&observations);
     }
 }

@@ -21,9 +21,10 @@ pub(super) fn verify(
     let operations = executor.subject().declared_operations();
     let operations =
         operations.ok_or_else(|| PlanError("this protocol has no experiments".into()))?;
-    let (handles, mut error) = (executor.replace_handles(RunHandles::with_new_cache()), None);
+    let handles = RunHandles::with_new_cache();
+    let (previous, mut error) = (executor.replace_handles(handles.clone()), None);
     let mut vacuity = "no experiment has run".to_string();
-    operations.vary_experiment(&repro.plan, repro.cause.as_deref(), &mut |plan| {
+    operations.vary_experiment(&repro.plan, repro.cause.as_deref(), &handles, &mut |plan| {
         let run = executor.run_without_history(plan, None).map_err(|it| error = Some(it)).ok()?;
         let outcome = run.report.outcome.clone();
         result.runs += 1;
@@ -48,7 +49,7 @@ pub(super) fn verify(
         };
         None
     });
-    executor.replace_handles(handles);
+    executor.replace_handles(previous);
     if result.verdict == Verdict::Fixed && result.passed == 0 {
         result.verdict = Verdict::Vacuous(vacuity);
     }

@@ -9,7 +9,9 @@ use squall::engine::scenario::tables::Denial;
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::subject::{PlanError, PlanKey, ProgramPlan, RunOptions};
 use squall::prelude::PropertyFailure;
-use squall_experiments::{Experiment, Failure, Masks, Reason, Runner, Task, Trial};
+use squall_experiments::{
+    Experiment, ExperimentResult, Failure, Masks, Reason, Runner, Task, Trial,
+};
 
 pub(crate) fn validate(plan: &Plan, experiment: Option<Experiment>) -> Result<(), String> {
     let Some(experiment) = experiment else { return Ok(()) };
@@ -50,17 +52,17 @@ pub(crate) fn judge(
     trial: Option<Trial>,
     outcome: &mut Outcome,
     run: Runner<'_>,
-) -> Result<(), PlanError> {
+) -> Result<ExperimentResult, PlanError> {
     let is_experiment = ProgramPlan(plan).has(PlanKey::Experiment);
     if outcome.ending != Ending::Passed
         || !is_experiment && plan.config["compare"]["replicas"].is_null()
     {
-        return Ok(());
+        return Ok(ExperimentResult::default());
     }
     let Some(trial) = trial else {
         outcome.ending =
             Ending::Undecided("the data for the comparison could not be set up".into());
-        return Ok(());
+        return Ok(ExperimentResult::default());
     };
     let mut verdict = squall_experiments::judge(plan, &trial, run)?;
     let warning_code = match verdict.failure.as_ref().map(|failure| failure.reason) {
@@ -89,5 +91,5 @@ pub(crate) fn judge(
         let sentence = "no read of `compare.replicas` got a response from two replicas";
         outcome.oversights.push(warning(Waiver::UncheckedProperties.name(), sentence.to_string()));
     }
-    Ok(())
+    Ok(verdict.result)
 }

@@ -183,7 +183,10 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         let run = |plan: &Plan, rounds: &Rounds| run_control::<P>(plan, rounds, &inherited);
         let controls = Controls::new(&inherited.handles, &run);
         let judged = outages::judge(plan, &mut findings, outcome, &controls).and_then(|()| {
-            comparison::judge(plan, trial, outcome, &|plan| controls.run_reference(plan))
+            let run_reference = |plan: &Plan| controls.run_reference(plan);
+            let result = comparison::judge(plan, trial, outcome, &run_reference)?;
+            inherited.handles.experiment_result.store(result);
+            Ok(())
         });
         judged.or_else(|error| assertions.failed.absorb_error(error, outcome))?;
         assertions.failed.conclude(outcome);

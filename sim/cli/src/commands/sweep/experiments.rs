@@ -7,11 +7,12 @@ use super::test::SeedQueue;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::PlanError;
-use squall_experiments::{Next, Search, Ticket, record_failure};
+use squall_experiments::{ExperimentResult, Next, Search, Ticket, record_failure};
 use squall_explore::FinishedRun;
 use squall_explore::sweep::{Finding, RunFeedback, Strategy, Task, Variant};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 /// Experiments get this many times as long as seeds.
@@ -41,6 +42,8 @@ pub(super) struct State {
     pub(super) lines: Lines,
     /// The work of each running task, and when it began.
     running: BTreeMap<u64, (Work, Duration)>,
+    /// The result of each worker thread's latest run, until the search has recorded it.
+    results: Vec<(ThreadId, ExperimentResult)>,
     has_started_all: bool,
     experiment_time: Duration,
     seed_time: Duration,
@@ -48,6 +51,11 @@ pub(super) struct State {
 }
 
 impl State {
+    fn take_result(&mut self) -> ExperimentResult {
+        let index = self.results.iter().position(|(owner, _)| *owner == thread::current().id());
+        index.map(|index| self.results.remove(index).1).unwrap_or_default()
+    }
+
     /// Returns true if a seed should run next. `turn` is how far the experiments get ahead.
     fn prefers_seed(&mut self, turn: Duration) -> bool {
         let Some(seeds) = &self.seeds else { return false };
@@ -103,13 +111,16 @@ impl<'a> Dispatcher<'a> {
     pub(super) fn complete_run(
         &self,
         run: &mut FinishedRun,
+        result: &ExperimentResult,
         scenario: &str,
         rerun: &mut dyn FnMut(Plan) -> Result<FinishedRun, PlanError>,
     ) -> Result<(), PlanError> {
+        self.state().take_result();
+        self.state().results.push((thread::current().id(), result.clone()));
         let outcome = &run.report.outcome;
         let Some(comparison) = outcome.stats.observations().comparison else { return Ok(()) };
         if outcome.violation().is_some() {
-            record_failure(&mut run.plan, outcome);
+            record_failure(&mut run.plan, result);
         } else if let Some((code, [field, ..])) =
             comparison.warning.zip(comparison.differences.into_iter().next())
             && self.state().seeds.is_some()
@@ -120,7 +131,7 @@ impl<'a> Dispatcher<'a> {
                 return Ok(());
             }
             let mut plan = run.plan.clone();
-            record_failure(&mut plan, outcome);
+            record_failure(&mut plan, result);
             if let Some(finding) = Finding::from_run(scenario, &rerun(plan.clone())?) {
                 let State { warnings, lines, .. } = &mut *self.state();
                 same_lines::record(lines, &finding, outcome);
@@ -158,7 +169,7 @@ impl Strategy for &Dispatcher<'_> {
             Next::Done => state.has_started_all = true,
             Next::Wait => {
                 drop(guard);
-                std::thread::sleep(POLL_INTERVAL);
+                thread::sleep(POLL_INTERVAL);
             }
         }
         Ok(None)
@@ -173,9 +184,10 @@ impl Strategy for &Dispatcher<'_> {
         let state = &mut *self.state();
         let (work, began) = state.running.remove(&task.number).expect("the task was planned here");
         let elapsed = (self.clock)().saturating_sub(began);
+        let result = state.take_result();
         match (work, &mut state.search, &mut state.seeds) {
             (Work::Experiment(ticket), Some(search), _) => {
-                search.record(*ticket, &run.report.outcome);
+                search.record(*ticket, &run.report.outcome, result);
                 state.experiment_time += elapsed;
             }
             (Work::Seed(seed), _, Some(seeds)) => {

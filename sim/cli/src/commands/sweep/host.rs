@@ -114,7 +114,9 @@ impl SweepEnvironment for SweepHost<'_> {
         let mut run = run?;
         if let Some(dispatcher) = self.dispatcher {
             let scenario = &sweep.lanes[0].called;
-            dispatcher.complete_run(&mut run, scenario, &mut |plan| executor.run(plan, None))?;
+            let result = handles.experiment_result.take().unwrap_or_default();
+            let mut rerun = |plan| executor.run(plan, None);
+            dispatcher.complete_run(&mut run, &result, scenario, &mut rerun)?;
         }
         Ok(run)
     }

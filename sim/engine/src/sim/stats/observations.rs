@@ -84,9 +84,9 @@ pub struct Comparison {
     pub notes: Vec<String>,
     /// Why the experiment has tested nothing.
     pub vacuous: Option<String>,
-    /// What the search needs to know about a request that was sent alone.
-    #[serde(skip_serializing_if = "serde_json::Value::is_null")]
-    pub survey: serde_json::Value,
+    /// The message of a violation that still needs the wait for a recovery.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unconfirmed: Option<String>,
 }
 
 /// What explains a step of a [`Comparison`].

@@ -5,12 +5,14 @@ pub mod console_tap;
 pub mod controls;
 pub mod job;
 pub mod prefix_cache;
+mod result_slot;
 
 use code_coverage::Collector;
 use console_tap::ConsoleTap;
 use controls::Controls;
 use job::Job;
 use prefix_cache::{Bypass, PrefixCache};
+use result_slot::ResultSlot;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The handles that a run gets in its options. Runs of Rust nodes ignore them.
@@ -27,6 +29,8 @@ pub struct RunHandles {
     pub coverage: Option<Collector>,
     #[doc(hidden)]
     pub controls: Controls,
+    #[doc(hidden)]
+    pub experiment_result: ResultSlot,
 }
 
 impl RunHandles {

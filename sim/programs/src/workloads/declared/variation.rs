@@ -104,9 +104,13 @@ impl DeclaredOperations for Variation {
         &self,
         plan: &Plan,
         field: Option<&str>,
+        handles: &squall::RunHandles,
         run: &mut dyn FnMut(Plan) -> Option<Outcome>,
     ) {
-        squall_experiments::vary(plan, field, run);
+        squall_experiments::vary(plan, field, &mut |plan| {
+            run(plan)?;
+            handles.experiment_result.take()
+        });
     }
 
     fn derive(
