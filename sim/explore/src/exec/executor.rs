@@ -8,6 +8,7 @@ use crate::exec::finished_run::FinishedRun;
 use crate::exec::log_filter;
 use crate::exec::panics::{self, CaughtPanic};
 use crate::exec::watchdog::Watchdog;
+use crate::job::Job;
 use crate::results::verdict::RunVerdict;
 use crate::store::repro::{Origin, Repro};
 use crate::store::trace_file::{TraceError, TraceFile};
@@ -284,6 +285,7 @@ impl<'a> Executor<'a> {
         plan: Plan,
         mut options: RunOptions<'_>,
     ) -> Result<(FinishedRun, Recording), PlanError> {
+        reject_cancelled(&self.handles)?;
         let nodes = Roster::new(&plan.cluster, &self.subject.facts().kinds).node_names();
         let name = format!("{}, seed {}", plan.name, plan.seed);
         let watchdog: &mut Watchdog = (*self.watchdog).borrow_mut();
@@ -299,6 +301,8 @@ impl<'a> Executor<'a> {
         let started = (self.clock)();
         let guarded = panics::guard_run(&plan, || self.subject.run_with(&plan, options));
         watchdog.end_run();
+        // A run that was cut short can look like any verdict.
+        reject_cancelled(&self.handles)?;
         let (output, panicked) = guarded.unwrap_or_else(|error| error.raise());
         let wall = (self.clock)().saturating_sub(started);
         let wall_ns = u64::try_from(wall.as_nanos()).unwrap_or(u64::MAX);
@@ -359,7 +363,16 @@ pub(crate) fn rerun_unwatched(
     output?.ok()
 }
 
+pub(crate) fn is_cancelled(handles: &RunHandles) -> bool {
+    handles.job.as_ref().is_some_and(Job::is_cancelled)
+}
+
+fn reject_cancelled(handles: &RunHandles) -> Result<(), PlanError> {
+    if is_cancelled(handles) { Err(PlanError("the run was cancelled".to_string())) } else { Ok(()) }
+}
+
 /// Calls `attempt`. If it used the cache of `handles` and failed, calls it again without the cache.
+/// The first result stands if that repetition is cancelled.
 pub(crate) fn confirm_failure<T, E>(
     handles: &RunHandles,
     mut attempt: impl FnMut() -> Result<(FinishedRun, T), E>,
@@ -371,7 +384,8 @@ pub(crate) fn confirm_failure<T, E>(
         return result;
     }
     let _bypass = handles.bypass_cache();
-    attempt()
+    let repeated = attempt();
+    if repeated.is_err() && is_cancelled(handles) { result } else { repeated }
 }
 
 /// Forwards the events of a run to several readers.

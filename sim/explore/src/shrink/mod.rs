@@ -41,6 +41,7 @@ pub(crate) use triggers::{TriggerCounts, has_counting_trigger};
 
 use crate::RunHandles;
 use crate::Symptom;
+use crate::exec::executor::is_cancelled;
 use crate::exec::panics;
 use crate::results::causal_history::CausalHistoryReader;
 use crate::results::fingerprint::{Fingerprint, compute_fingerprint};
@@ -195,7 +196,8 @@ pub(crate) fn shrink_with_trigger_counts(
         let _bypass = handles.bypass_cache();
         if handles.cache_reuses() > 0 && shrinker.best != *plan && !shrinker.confirm_best() {
             (shrinker.best, shrinker.report) = original;
-            obstacles = vec![Obstacle::NotRepeatable];
+            obstacles =
+                if is_cancelled(handles) { Vec::new() } else { vec![Obstacle::NotRepeatable] };
         }
         let ended = shrinker.stop_reason();
         let last = if shrinker.best == *plan {

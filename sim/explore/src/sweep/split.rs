@@ -10,6 +10,7 @@ use super::sample::{ShrunkSample, shrink_sample};
 use super::variants::{Circumstances, merge_variants};
 use super::workers::SweepEnvironment;
 use crate::RunHandles;
+use crate::exec::executor::is_cancelled;
 use crate::exec::threads::{lock, run_on_threads};
 use crate::results::fingerprint::Fingerprint;
 use crate::results::verdict::RunVerdict;
@@ -253,7 +254,7 @@ fn run_shrink_worker(shared: &SharedState<'_, '_>, thread: usize, is_retry: bool
         }
         let sample = &shared.groups[task.0].1[task.1];
         let Some(subject) = (shared.options.subject)(&sample.repro.plan) else { continue };
-        let handles = RunHandles::with_new_cache();
+        let handles = RunHandles::with_new_cache().with_job(host.job());
         let mut run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
             host.run_with_handles(subject, plan.clone(), reader, &mut watchdog, &handles)
         };
@@ -279,6 +280,8 @@ fn run_shrink_worker(shared: &SharedState<'_, '_>, thread: usize, is_retry: bool
             {
                 results.insert(*task, (shrunk, circumstances));
             }
+        } else if is_cancelled(&handles) {
+            break;
         }
         shared.done.fetch_add(u64::from(!is_retry), Ordering::Relaxed);
     }

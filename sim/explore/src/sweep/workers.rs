@@ -1,15 +1,16 @@
 //! The worker threads that execute a sweep.
 //!
 //! Invariant: a thread stores each finding before it starts its next run, and every started run is
-//! completed even if the sweep is stopped.
+//! completed even if the sweep is stopped, unless the environment's job is cancelled.
 
 use super::{Finding, Findings, RunFeedback, RunSpace, Strategy, Task, Variant, run_for_strategy};
 use crate::RunHandles;
 use crate::code_coverage::Collector;
-use crate::exec::executor::confirm_failure;
+use crate::exec::executor::{confirm_failure, is_cancelled};
 use crate::exec::panics::{InternalError, catch_internal};
 use crate::exec::threads::{lock, run_on_threads};
 use crate::exec::watchdog::Watchdog;
+use crate::job::Job;
 use crate::store::repro::Repro;
 use crate::{Executor, FinishedRun, Tally};
 use squall_engine::plan::Plan;
@@ -96,6 +97,13 @@ pub trait SweepEnvironment: Sync {
     /// Returns the collector for the code coverage of real programs, if that is to be measured.
     #[doc(hidden)]
     fn code_coverage(&self) -> Option<&Collector> {
+        None
+    }
+
+    /// Returns the job whose cancellation abandons the runs in progress, which then count as not
+    /// run. From then on, [`SweepEnvironment::enough`] must return true.
+    #[doc(hidden)]
+    fn job(&self) -> Option<&Job> {
         None
     }
 
@@ -370,10 +378,12 @@ impl SharedState<'_> {
             let mut sets = self.sweep.sets.clone();
             sets.push(format!("checks.allow_assertions={allowed}"));
             let handles = RunHandles::default().with_coverage(self.host.code_coverage());
+            let handles = handles.with_job(self.host.job());
             let subject = variant.planner.subject();
             let run = || self.host.run_with_handles(subject, plan, None, watchdog, &handles);
             let rerun = match previous.derive_next_failure(&reason_of).map_or_else(run, Ok) {
                 Ok(rerun) => rerun,
+                Err(_) if is_cancelled(&handles) => break,
                 // Ignore the error: it may result from a failure that the sweep already reports.
                 Err(_) if lock(&self.findings).new_failure_count() > 0 => break,
                 Err(error) => return Err(SweepError::Words(error.to_string())),
@@ -426,6 +436,7 @@ impl SharedState<'_> {
 fn run_worker(shared: &SharedState<'_>, thread: usize, strategy: &dyn Strategy, end: u64) {
     let worker = &shared.workers[thread];
     let handles = RunHandles::with_new_cache().with_coverage(shared.host.code_coverage());
+    let handles = handles.with_job(shared.host.job());
     let mut claim = Claim::default();
     while let Some(task) = shared.next_task(&mut claim, end) {
         shared.host.set_current_task(thread, Some(task));
@@ -434,6 +445,7 @@ fn run_worker(shared: &SharedState<'_>, thread: usize, strategy: &dyn Strategy, 
         shared.host.set_current_task(thread, None);
         match result {
             Ok(Ok(())) => {}
+            Ok(Err(_)) if is_cancelled(&handles) => break,
             Ok(Err(error)) => shared.abort_with_error(task.number, Abort::Error(error)),
             Err(error) => shared.abort_with_error(task.number, Abort::Internal(error)),
         }
