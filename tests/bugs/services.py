@@ -36,7 +36,7 @@ EXIT_INTERRUPTED = 130
 
 
 def log(message: str) -> None:
-    print(message, file=sys.stderr, flush=True)
+    sys.stderr.write(f"{message}\n")
 
 
 def select_cases(names: list[str]) -> list[Case]:
@@ -98,7 +98,10 @@ def run_cases(cases: list[Case], squall: Path, arguments: argparse.Namespace) ->
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: INTERRUPTED.set())
     with ThreadPoolExecutor(arguments.cores, initializer=pin_thread) as pool:
-        list(pool.map(run_case, pending))
+        futures = [pool.submit(run_case, case) for case in pending]
+    # An exception is raised only now, so that it costs no other case its result.
+    for future in futures:
+        future.result()
 
 
 def resolve(path: str) -> Path:

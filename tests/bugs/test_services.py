@@ -86,6 +86,14 @@ class FilesTest(unittest.TestCase):
         self.assertEqual([finding.cpu_seconds for finding in watcher.findings], [1.0] * 3)
         self.assertIn("get/paid", [finding.field for finding in watcher.findings])
 
+    def test_warning_may_lack_a_field_and_a_cause(self) -> None:
+        experiment = {"requests": [], "failure": {"reason": "concurrent-error"}}
+        signature = "workload/concurrent-error"
+        repro = {"signature": signature, "plan": {"config": {"experiment": experiment}}}
+        watcher = OutputWatcher(RELEASED_TEST)
+        watcher.add_repro(WARNING, repro, 2.0)
+        self.assertEqual(watcher.findings, [Finding(WARNING, signature, "", "", 2.0)])
+
     def test_result_replaces_only_that_of_its_case(self) -> None:
         latest = make_results([RACE], [])
         with tempfile.TemporaryDirectory() as directory:
