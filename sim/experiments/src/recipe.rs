@@ -1,14 +1,15 @@
 //! The requests of an experiment as plain data, from which exports write scripts.
 
-use crate::caller::{Caller, Origin};
-use crate::experiment::{Group, Request};
-use crate::kinds::{Role, Schedule};
-use crate::recovery::STILL_FAILS;
-use crate::requests::find_swappable;
-use crate::script::{DEFAULT_WAIT, REPEATED_VALUES, REPETITION_NUMBERS, REQUEST_NUMBERS};
-use crate::{Call, CallRecord, Class, Experiment, Reply, hangs, rows};
+use crate::data::{
+    Call, CallRecord, Class, Experiment, Group, Reply, Request, Schedule, find_swappable,
+};
+use crate::explain::wording::letter;
+use crate::kinds::hangs;
+use crate::kinds::recovery::STILL_FAILS;
+use crate::run::caller::{Caller, Origin};
+use crate::run::script::{DEFAULT_WAIT, REPEATED_VALUES, REPETITION_NUMBERS, REQUEST_NUMBERS};
 use serde_json::Value;
-use squall_config::programs::{Argument, Config, Declaration};
+use squall_config::programs::{Argument, Compare, Config, Declaration};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Waiver;
 use squall_engine::units::Span;
@@ -100,7 +101,7 @@ struct Writer<'a> {
 
 impl Writer<'_> {
     fn add_fresh(&mut self, pattern: Option<&str>, number: u64) -> Source {
-        let index = self.numbers.iter().position(|own| *own == number).unwrap_or_else(|| {
+        let index = self.numbers.iter().position(|other| *other == number).unwrap_or_else(|| {
             self.numbers.push(number);
             self.numbers.len() - 1
         });
@@ -153,7 +154,8 @@ impl Writer<'_> {
             args.insert("key".to_string(), self.add_key(call.key));
             args.insert("value".to_string(), self.add_fresh(None, call.number));
         }
-        let is_free = |name: &String| self.caller.records.iter().all(|own| own.label != *name);
+        let is_free =
+            |name: &String| self.caller.records.iter().all(|record| record.label != *name);
         let numbered = (2..).map(|number| format!("{name}-{number}"));
         let name = std::iter::once(name.to_string()).chain(numbered).find(is_free)?;
         let is_optional = declaration.derived && declaration.reads();
@@ -179,7 +181,7 @@ impl Writer<'_> {
         for Request { operation, client, values, args, body, swaps, .. } in requests {
             let call = self.caller.new_call(operation, first + u64::from(*values));
             let call = Call { args: args.clone(), body: body.clone(), ..call };
-            let name = if is_pair { crate::verdict::letter(*client) } else { operation };
+            let name = if is_pair { letter(*client) } else { operation };
             let Some(mut request) = self.add(name, call, 0) else { continue };
             if *swaps && let Some(names) = find_swappable(&self.caller.config.operations[operation])
             {
@@ -209,7 +211,7 @@ fn find_symptom(experiment: &Experiment, config: &Config, field: Option<&str>) -
     let (operation, pointer) = field.split_at(field.find('/').unwrap_or(field.len()));
     let errors = [hangs::HANG.code(), STILL_FAILS.code(), Waiver::ConcurrentError.name()];
     let reason = experiment.failure.as_ref().map(|failure| failure.reason.as_str());
-    if let Some(table) = operation.strip_prefix(rows::PREFIX) {
+    if let Some(table) = operation.strip_prefix(Compare::TABLE_PREFIX) {
         Symptom::Rows { table: table.to_string() }
     } else if recorded.is_none() && reason.is_some_and(|reason| errors.contains(&reason)) {
         Symptom::Errors
@@ -231,7 +233,7 @@ impl Recipe {
             return None;
         }
         let sending = match &experiment.schedule {
-            Schedule::Simultaneous(_) => Sending::Pair { is_held: false },
+            Schedule::Simultaneous => Sending::Pair { is_held: false },
             Schedule::Hold(_) | Schedule::Stall(_) => Sending::Pair { is_held: true },
             Schedule::Burst(_) => Sending::Burst,
             Schedule::Fault(_) => Sending::Fault,
@@ -270,8 +272,8 @@ impl Recipe {
                 self.requests.extend(requests);
             }
             later.clone_from(&burst.later);
-        } else if let Role::Standalone(kind) = experiment.schedule.role() {
-            later.extend(kind.groups().into_iter().cloned());
+        } else if let Schedule::Idle(idle) = &experiment.schedule {
+            later.clone_from(&idle.groups);
         } else {
             let mut requests = experiment.requests.clone();
             requests.sort_by_key(|request| request.client);

@@ -22,6 +22,8 @@ pub(crate) struct TestResult {
     pub(crate) seeds: u64,
     /// The differences that experiments have found, but that may be intended.
     pub(crate) warnings: Vec<Finding>,
+    /// The violations whose wait for a recovery has not ended. They have no repros.
+    pub(crate) unconfirmed: Vec<Finding>,
     /// The operations of the experiments that have passed by each excuse.
     pub(crate) excused: BTreeMap<String, BTreeSet<String>>,
     /// The operations of the experiments that have failed, by the field that differs.

@@ -14,7 +14,7 @@ use super::progress::{Omission, Task};
 use super::rejection::Rejection;
 use super::requests::{STYLES, Texts, Writer};
 use super::trial::{ApiTrial, Stop};
-use crate::Reply;
+use crate::data::Reply;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use squall_config::api::Endpoint;
@@ -235,7 +235,7 @@ impl ApiTrial<'_> {
                 self.progress.passes > 0 && !is_item(endpoint) && matches!(own.status, 401 | 404)
             }),
         ]);
-        crate::search::hash(&links.to_string())
+        crate::data::hash(&links.to_string())
     }
 
     fn choose_budget(&self, endpoint: &Endpoint) -> Budget {

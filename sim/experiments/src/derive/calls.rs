@@ -2,10 +2,10 @@
 
 use super::trial::ApiTrial;
 use super::{Args, Services};
-use crate::caller::{Caller, SESSION};
-use crate::script::DEFAULT_WAIT;
-use crate::trial::ACCEPTED;
-use crate::{Call, CallRecord, Class, NO_SESSION, Reply};
+use crate::data::ACCEPTED;
+use crate::data::{Call, CallRecord, Class, NO_SESSION, Reply};
+use crate::run::caller::{Caller, SESSION};
+use crate::run::script::DEFAULT_WAIT;
 use squall_config::programs::{Declaration, SetupRules};
 use squall_engine::units::Span;
 

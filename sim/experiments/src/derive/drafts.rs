@@ -4,7 +4,7 @@ use super::fields::{self, Slot, list_slots};
 use super::producers::Links;
 use super::rejection::{Rejection, VAGUE};
 use super::requests::{STYLES, Texts, Writer};
-use crate::requests::find_swappable;
+use crate::data::requests::find_swappable;
 use squall_config::api::{Endpoint, Place, Shape};
 use squall_config::programs::{Argument, Declaration};
 use std::cmp::Reverse;

@@ -1,7 +1,8 @@
 //! [`Services`] in memory, for tests of the trial.
 
 use super::{Account, ApiTrial, Recording, Services, Stop};
-use crate::{Call, Class, Client, NO_SESSION, Reply};
+use crate::data::{Call, Class, NO_SESSION, Reply};
+use crate::run::system::Client;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use squall_config::api::Exchange;

@@ -56,7 +56,8 @@ pub use recorded::{Account, Recording};
 pub use servers::check_sources;
 pub use trial::{ApiTrial, OnProgress, Stop};
 
-use crate::{Call, Client};
+use crate::data::Call;
+use crate::run::system::Client;
 use serde_json::{Map, Value};
 
 type Args = Map<String, Value>;

@@ -8,8 +8,8 @@ use super::producers::Producer;
 use super::progress::{Omission, Task};
 use super::read_backs::unknown_id;
 use super::trial::{ApiTrial, Stop};
-use crate::Reply;
-use crate::caller::SESSION;
+use crate::data::Reply;
+use crate::run::caller::SESSION;
 use squall_config::api::Endpoint;
 use squall_config::programs::{Argument, Declaration};
 

@@ -2,7 +2,7 @@
 
 use super::names::{id_stem, last_key, noun_of, pattern_of, referred_noun, simplify, singular};
 use super::names::{suggests_creation, suggests_read};
-use crate::Reply;
+use crate::data::Reply;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_config::api::Endpoint;

@@ -2,7 +2,7 @@
 
 use super::fields::Slot;
 use super::names::{id_stem, simplify, singular, to_snake_case};
-use crate::Reply;
+use crate::data::Reply;
 use serde_json::Value;
 use squall_config::programs::plain_text;
 use std::collections::BTreeSet;

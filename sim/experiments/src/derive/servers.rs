@@ -2,8 +2,8 @@
 
 use super::Args;
 use super::calls::TrialCaller;
-use crate::caller::SESSION;
-use crate::{NO_SESSION, Reply};
+use crate::data::{NO_SESSION, Reply};
+use crate::run::caller::SESSION;
 use serde_json::Value;
 use squall_config::api::{Description, Endpoint, Source, openapi, to_unused};
 use squall_config::programs::{Config, Declaration, Declarations, expand, split_url};
@@ -76,7 +76,7 @@ pub fn check_sources(config: &Config, directory: &Path) -> Result<u64, String> {
     for entry in &config.api {
         described += &check(Source::new(entry), config, directory)?;
     }
-    Ok(crate::search::hash(&described))
+    Ok(crate::data::hash(&described))
 }
 
 /// Reports what is wrong with an entry, as far as that needs no running programs. Returns a text

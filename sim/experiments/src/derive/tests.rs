@@ -3,7 +3,7 @@
 use super::links::Sources;
 use super::producers::Producer;
 use super::requests::{STYLES, Texts, Writer};
-use crate::Reply;
+use crate::data::Reply;
 use serde_json::json;
 use squall_config::api::{Description, Endpoint, Protos, openapi};
 use squall_config::programs::{Argument, expand, plain_text};

@@ -7,7 +7,7 @@ use super::progress::{Progress, Task};
 use super::read_backs::Watched;
 use super::recorded::{Account, Recording, Replayed};
 use super::{Services, servers};
-use crate::caller::Caller;
+use crate::run::caller::Caller;
 use serde_json::Value;
 use squall_config::api::{Endpoint, Place, Source, to_unused};
 use squall_config::programs::Config;

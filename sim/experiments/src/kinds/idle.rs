@@ -1,47 +1,28 @@
 //! Leaves the service idle for two hours. Each operation must then still work, on new data and
 //! after a new login.
 
-use super::{Name, Schedule, Standalone};
-use crate::caller::SESSION;
-use crate::experiment::Group;
-use crate::judge::Judge;
-use crate::planning::{Entry, Planning, Selected, Stage};
-use crate::recovery::{self, LONG_WAIT, Later, STEPS_MAX};
-use crate::script::Script;
-use crate::{Class, Trial, Verdict};
-use serde::{Deserialize, Serialize};
+use super::planning::Planning;
+use super::work::{Entry, Pass, Priority, Work};
+use super::{Standalone, recovery};
+use crate::compare::judge::Judge;
+use crate::data::{Class, Experiment, Group, Idle, Later, Schedule, Trial, Verdict};
+use crate::run::caller::SESSION;
+use crate::run::script::Script;
+use crate::run::waits::{LONG_WAIT, STEPS_MAX};
 use squall_engine::subject::PlanError;
 use squall_engine::units::Span;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Idle {
-    /// The requests that are sent before and after the idle time.
-    groups: Vec<Group>,
-    length: Span,
+/// The idle hours can take minutes, so each operation gets some further faults first.
+const PRIORITY: Priority = Pass::Second.faults(6);
+
+pub(super) fn plan(planning: &Planning) -> Vec<Work> {
+    let groups =
+        planning.operations().map(|name| Group::of_operation(&planning.config, name)).collect();
+    let schedule = Schedule::Idle(Idle { groups, length: LONG_WAIT });
+    vec![Work::Run(Entry::new(PRIORITY, Experiment::standalone(schedule)))]
 }
 
 impl Standalone for Idle {
-    fn name() -> Name {
-        Name { key: "idle_periods", noun: "idle period" }
-    }
-
-    fn list(planning: &Planning<'_>, selected: &Selected<'_>) -> Vec<Entry> {
-        let names = selected.writes.iter().chain(selected.reads);
-        let groups = names.map(|name| Group::of_operation(&planning.config, name)).collect();
-        let schedule = Schedule::Idle(Idle { groups, length: LONG_WAIT });
-        let entry = Entry::new(Stage::Idle, 0, planning.new_standalone(schedule));
-        Vec::from_iter(selected.is_in_shard(entry.identity()).then_some(entry))
-    }
-
-    fn groups(&self) -> Vec<&Group> {
-        self.groups.iter().collect()
-    }
-
-    fn is_valid(&self) -> bool {
-        self.groups.iter().all(Group::is_single)
-    }
-
     fn run(&self, script: &mut Script<'_, '_>, trial: &mut Trial) -> Result<(), String> {
         // These requests make the programs fetch what can expire, such as tokens and connections.
         for group in &self.groups {
@@ -70,7 +51,7 @@ impl Standalone for Idle {
             verdict.comparison.notes.push(note);
         }
         // A rejection may be right, since credentials and dates in the scenario can expire.
-        let is_broken = |own: &Later| own.has_failed() && own.reply.class == Class::Unknown;
+        let is_broken = |later: &Later| later.has_failed() && later.reply.class == Class::Unknown;
         if !trial.later.iter().any(is_broken) {
             return Ok(());
         }
@@ -82,7 +63,7 @@ impl Standalone for Idle {
         };
         let mut pairs = trial.later.iter().zip(&reference.later);
         if let Some(index) =
-            pairs.position(|(own, expected)| is_broken(own) && expected.reply.is_success())
+            pairs.position(|(later, expected)| is_broken(later) && expected.reply.is_success())
         {
             let later = &trial.later[index];
             let sentence =

@@ -1,79 +1,40 @@
-//! The kinds of experiment. Each has a file that implements [`Kind`] or [`Standalone`], and an
-//! entry in `kinds!`.
+//! The kinds of experiment. Each plans its surveys and experiments, performs them, and has the
+//! rules for their results.
 
-mod burst;
+pub(crate) mod burst;
+pub(crate) mod deciding;
 pub(crate) mod fault;
-mod hold;
-mod idle;
-mod rejection;
-mod simultaneous;
-pub(crate) mod stall;
+pub(crate) mod hangs;
+pub(crate) mod idle;
+pub(crate) mod planning;
+pub(crate) mod races;
+pub(crate) mod recovery;
+pub(crate) mod rejection;
+pub(crate) mod replicas;
+pub(crate) mod running;
+pub(crate) mod survey;
+pub(crate) mod variants;
+pub(crate) mod work;
 
-pub(crate) use {fault::list_for_calls, hold::Hold, simultaneous::Simultaneous};
-
-use crate::experiment::Group;
-use crate::judge::{Judge, Nearest};
-use crate::planning::{Entry, Planning, Selected, Surveyed};
-use crate::references::Variation;
-use crate::screening;
-use crate::script::{Performance, Script, ScriptCaller};
-use crate::survey::Survey;
-use crate::{Call, Experiment, Point, Reason, Trial, Verdict};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
-use serde_json::{Value, json};
+use crate::compare::judge::{Allowed, Judge, Nearest};
+use crate::data::{
+    CLIENTS, Call, Experiment, Order, Reason, Schedule, Survey, Trial, Variation, Verdict,
+};
+use crate::run::script::{Script, ScriptCaller};
+use crate::run::watching::Performance;
+use planning::Planning;
+use squall_config::programs::Config;
+use squall_engine::plan::Plan;
 use squall_engine::subject::PlanError;
+use squall_engine::units::Span;
+use work::Work;
 
-/// The clients whose requests a sequential run sends, in order.
-pub(crate) type Order = Vec<u32>;
-
-/// How the summary of a search refers to a kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Name {
-    /// The key of the kind's counts in JSON, such as `holds`.
-    pub(crate) key: &'static str,
-    /// What one experiment is called, such as `hold`.
-    pub(crate) noun: &'static str,
-}
+/// The shortest timeout of the clients under faults and load. It outlasts a delayed response.
+const LONG_TIMEOUT: Span = Span::secs(30);
 
 /// A way to send requests, whose result must equal that of a sequential run. A value has the
 /// settings of one experiment, such as the point of a hold, and plans store it.
 pub(crate) trait Kind {
-    fn name() -> Name
-    where
-        Self: Sized;
-
-    /// Lists the experiments of a write that need no survey.
-    fn list_for_operation(_: &Planning<'_>, _write: &str) -> Vec<Entry>
-    where
-        Self: Sized,
-    {
-        Vec::new()
-    }
-
-    /// Lists the experiments of a request that has been sent alone, even if it failed or only read.
-    fn list_for_request(_: &Planning<'_>, _: &Surveyed) -> Vec<Entry>
-    where
-        Self: Sized,
-    {
-        Vec::new()
-    }
-
-    /// Lists the experiments of two requests, which may be the same one.
-    fn list_for_pair(_: &Planning<'_>, _: [&Surveyed; 2]) -> Vec<Entry>
-    where
-        Self: Sized,
-    {
-        Vec::new()
-    }
-
-    /// Returns the number of requests, each of which has a client of its own: 1 or 2.
-    fn request_count(&self) -> u32;
-
-    /// Returns the point that the first request must reach, or else the experiment is vacuous.
-    fn point(&self) -> Option<&Point> {
-        None
-    }
-
     /// Sends the requests. The script has created their data, and reads it afterwards.
     fn perform(&self, caller: &mut ScriptCaller<'_>, calls: &[Call]) -> Performance;
 
@@ -82,18 +43,17 @@ pub(crate) trait Kind {
         None
     }
 
-    /// Returns the sequential runs that a trial may equal, the most likely first. `clients` is the
-    /// order in which the experiment has its requests.
-    fn allowed_orders(&self, clients: Order, trial: &Trial) -> Vec<Order>;
+    /// `clients` is the order in which the experiment has its requests.
+    fn allowed(&self, clients: Order, trial: &Trial) -> Allowed;
 
-    /// Returns true if a request may get a 5xx or no response, although it does not in sequence.
-    fn allows_errors(&self) -> bool {
-        true
-    }
-
-    /// Returns the variation of the references that has this kind's harmless side effects.
-    fn variation(&self, _: &Trial) -> Variation {
-        Variation::Paused
+    /// Like [`Judge::find_nearest`], for a kind that learns further masks.
+    fn find_nearest(
+        &self,
+        judge: &mut Judge<'_>,
+        allowed: &Allowed,
+        trial: &Trial,
+    ) -> Result<Option<Nearest>, PlanError> {
+        judge.find_nearest(allowed, trial)
     }
 
     /// Describes the statuses that the rules have allowed in a trial that has passed.
@@ -141,22 +101,8 @@ pub(crate) trait Kind {
     }
 }
 
-/// A kind that needs no survey, and has its own requests, script and references.
+/// A kind that has its own script and references, such as a survey.
 pub(crate) trait Standalone {
-    fn name() -> Name
-    where
-        Self: Sized;
-
-    /// Lists the experiments of a search's shard.
-    fn list(planning: &Planning<'_>, selected: &Selected<'_>) -> Vec<Entry>
-    where
-        Self: Sized;
-
-    fn groups(&self) -> Vec<&Group>;
-
-    /// Returns true if the groups of a stored plan have the right clients.
-    fn is_valid(&self) -> bool;
-
     /// Performs the experiment. An error makes it vacuous.
     fn run(&self, script: &mut Script<'_, '_>, trial: &mut Trial) -> Result<(), String>;
 
@@ -168,119 +114,107 @@ pub(crate) trait Standalone {
     ) -> Result<(), PlanError>;
 }
 
-/// The functions of a [`Standalone`] kind that need no value of it.
-pub(crate) struct StandaloneListing {
-    pub(crate) name: fn() -> Name,
-    pub(crate) list: fn(&Planning<'_>, &Selected<'_>) -> Vec<Entry>,
-}
-
-/// The functions of a [`Kind`] that need no value of it.
-pub(crate) struct Listing {
-    pub(crate) name: fn() -> Name,
-    pub(crate) for_operation: fn(&Planning<'_>, &str) -> Vec<Entry>,
-    pub(crate) for_request: fn(&Planning<'_>, &Surveyed) -> Vec<Entry>,
-    pub(crate) for_pair: fn(&Planning<'_>, [&Surveyed; 2]) -> Vec<Entry>,
-}
-
 /// What a run with a [`Schedule`] is for.
 pub(crate) enum Role<'a> {
-    /// The run sends one request, to find its points and the reads that it changes.
-    Survey,
-    /// The run sends one request, to find its calls and those of its background work.
-    Background,
-    /// The run sends one request, to find the locks that it passes.
-    Locks,
-    /// The run sends requests one at a time, so that experiments can be compared with it.
     Reference(&'a Variation),
-    Experiment(&'a dyn Kind),
+    Compared(&'a dyn Kind),
     Standalone(&'a dyn Standalone),
 }
 
-/// Defines [`Schedule`], [`KINDS`] and [`STANDALONE_KINDS`]. Plans store the name of a kind's type
-/// in snake case.
-macro_rules! kinds {
-    ($($module:ident::$Kind:ident,)+ ; $($own:ident::$Standalone:ident,)+) => {
-        /// How a run sends its requests.
-        #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-        #[serde(remote = "Self", rename_all = "snake_case")]
-        pub(crate) enum Schedule {
-            Survey,
-            Background,
-            Locks,
-            Reference(Variation),
-            $($Kind($module::$Kind),)+
-            $($Standalone($own::$Standalone),)+
-        }
-
-        pub(crate) const KINDS: &[Listing] = &[$(Listing {
-            name: $module::$Kind::name,
-            for_operation: $module::$Kind::list_for_operation,
-            for_request: $module::$Kind::list_for_request,
-            for_pair: $module::$Kind::list_for_pair,
-        }),+];
-
-        pub(crate) const STANDALONE_KINDS: &[StandaloneListing] = &[$(StandaloneListing {
-            name: $own::$Standalone::name,
-            list: $own::$Standalone::list,
-        }),+];
-
-        impl Schedule {
-            /// Returns the name of the kind, or `None` for a reference.
-            pub(crate) fn name(&self) -> Option<Name> {
-                match self {
-                    Schedule::Survey | Schedule::Background | Schedule::Locks => {
-                        Some(crate::survey::NAME)
-                    }
-                    Schedule::Reference(_) => None,
-                    $(Schedule::$Kind(_) => Some($module::$Kind::name()),)+
-                    $(Schedule::$Standalone(_) => Some($own::$Standalone::name()),)+
-                }
-            }
-
-            pub(crate) fn role(&self) -> Role<'_> {
-                match self {
-                    Schedule::Survey => Role::Survey,
-                    Schedule::Background => Role::Background,
-                    Schedule::Locks => Role::Locks,
-                    Schedule::Reference(variation) => Role::Reference(variation),
-                    $(Schedule::$Kind(kind) => Role::Experiment(kind),)+
-                    $(Schedule::$Standalone(kind) => Role::Standalone(kind),)+
-                }
-            }
-        }
-    };
+/// How the summary of a search refers to a kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Name {
+    /// The key of the kind's counts in JSON, such as `holds`.
+    pub(crate) key: &'static str,
+    /// What one experiment is called, such as `hold`.
+    pub(crate) noun: &'static str,
 }
 
-kinds! {
-    simultaneous::Simultaneous,
-    hold::Hold,
-    fault::Fault,
-    rejection::Rejection,
-    stall::Stall,
-    ;
-    burst::Burst,
-    idle::Idle,
-    screening::Screen,
+impl Name {
+    pub(crate) const SURVEY: Name = Name { key: "surveys", noun: "single request" };
+    const PAIR: Name = Name { key: "pairs", noun: "pair" };
+    const HOLD: Name = Name { key: "holds", noun: "hold" };
+    const FAULT: Name = Name { key: "faults", noun: "fault" };
+    const REJECTION: Name = Name { key: "rejections", noun: "rejection" };
+    const STALL: Name = Name { key: "stalls", noun: "stall" };
+    const BURST: Name = Name { key: "bursts", noun: "burst" };
+    const IDLE: Name = Name { key: "idle_periods", noun: "idle period" };
+    pub(crate) const SCREEN: Name = Name { key: "screens", noun: "screening run" };
+    pub(crate) const ALL: [Name; 9] = [
+        Name::SURVEY,
+        Name::PAIR,
+        Name::HOLD,
+        Name::FAULT,
+        Name::REJECTION,
+        Name::STALL,
+        Name::BURST,
+        Name::IDLE,
+        Name::SCREEN,
+    ];
 }
 
-/// Writes a kind without settings as only its name.
-impl Serialize for Schedule {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let value =
-            Schedule::serialize(self, serde_json::value::Serializer).map_err(ser::Error::custom)?;
-        match value.as_object().and_then(|table| table.iter().next()) {
-            Some((name, Value::Null)) => serializer.serialize_str(name),
-            _ => value.serialize(serializer),
+impl Schedule {
+    fn kind(&self) -> (Name, Role<'_>) {
+        match self {
+            Schedule::Reference(variation) => (Name::SURVEY, Role::Reference(variation)),
+            Schedule::Survey => (Name::SURVEY, Role::Standalone(&survey::RequestSurvey)),
+            Schedule::Background => {
+                (Name::SURVEY, Role::Standalone(&fault::background::BackgroundSurvey))
+            }
+            Schedule::Locks => (Name::SURVEY, Role::Standalone(&races::stall::LockSurvey)),
+            Schedule::Simultaneous => {
+                (Name::PAIR, Role::Compared(&races::simultaneous::Simultaneous))
+            }
+            Schedule::Hold(hold) => (Name::HOLD, Role::Compared(hold)),
+            Schedule::Fault(fault) => (Name::FAULT, Role::Compared(fault)),
+            Schedule::Rejection => (Name::REJECTION, Role::Compared(&rejection::Rejection)),
+            Schedule::Stall(stall) => (Name::STALL, Role::Compared(stall)),
+            Schedule::Burst(burst) => (Name::BURST, Role::Standalone(burst)),
+            Schedule::Idle(idle) => (Name::IDLE, Role::Standalone(idle)),
+            Schedule::Screen(screen) => (Name::SCREEN, Role::Standalone(screen)),
         }
+    }
+
+    pub(crate) fn name(&self) -> Name {
+        let (name, _) = self.kind();
+        name
+    }
+
+    pub(crate) fn role(&self) -> Role<'_> {
+        let (_, role) = self.kind();
+        role
     }
 }
 
-impl<'de> Deserialize<'de> for Schedule {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Schedule, D::Error> {
-        let value = match Value::deserialize(deserializer)? {
-            Value::String(name) => json!({ name: null }),
-            value => value,
-        };
-        Schedule::deserialize(&value).map_err(de::Error::custom)
+/// Returns the work of all kinds.
+pub(crate) fn plan_all(planning: &Planning) -> Vec<Work> {
+    let kinds = [
+        races::plan,
+        fault::listing::plan,
+        rejection::plan,
+        races::stall::plan,
+        burst::plan,
+        idle::plan,
+    ];
+    kinds.iter().flat_map(|plan| plan(planning)).collect()
+}
+
+impl Experiment {
+    /// Like [`Experiment::to_plan`], for a plan that lacks the settings which this kind needs.
+    pub(crate) fn to_new_plan(&self, base: &Plan, config: &Config) -> Plan {
+        let mut plan = self.to_plan(base);
+        let clients = self.list_groups().iter().map(|group| group.requests.len() as u32).max();
+        plan.cluster.clients = clients.unwrap_or_default().max(CLIENTS);
+        if self.has_fault || self.settles || plan.cluster.clients > CLIENTS {
+            plan.workload.timeout = plan.workload.timeout.max(LONG_TIMEOUT);
+        }
+        if self.has_fault && self.requests.len() > 1 {
+            // The first request must outlast its node's pause, or else it could be left out.
+            plan.workload.timeout += fault::PAUSE;
+        }
+        if matches!(self.schedule, Schedule::Locks | Schedule::Stall(_)) {
+            races::stall::add_cpus(config.server_kind(&self.requests[0].operation), &mut plan);
+        }
+        plan
     }
 }

@@ -1,42 +1,47 @@
 //! Sends an invalid request, and then a valid one. The first must have no effect.
 
-use super::{Kind, Name, Order, Schedule};
-use crate::experiment::Request;
-use crate::judge::{Judge, Nearest};
-use crate::planning::{Entry, Planning, Stage, Surveyed};
-use crate::script::{Performance, ScriptCaller};
-use crate::{Call, Class, Experiment, Reason, Trial, Watch};
-use serde::{Deserialize, Serialize};
+use super::Kind;
+use super::planning::Planning;
+use super::work::{Entry, Pass, Priority, Work};
+use crate::compare::judge::{Allowed, Judge, Nearest};
+use crate::data::{Call, Class, Experiment, Order, Reason, Request, Schedule, Trial};
+use crate::run::script::ScriptCaller;
+use crate::run::system::Watch;
+use crate::run::watching::Performance;
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::PlanError;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Rejection;
+const PRIORITY: Priority = Pass::Second.faults(1);
 
-impl Kind for Rejection {
-    fn name() -> Name {
-        Name { key: "rejections", noun: "rejection" }
-    }
+pub(super) struct Rejection;
 
-    fn list_for_request(planning: &Planning<'_>, invalid: &Surveyed) -> Vec<Entry> {
-        if invalid.survey.class != Class::Rejected {
-            return Vec::new();
-        }
-        let operation = &invalid.request.operation;
-        let surveys = planning.surveys_of(operation).filter(|own| !own.survey.changed.is_empty());
-        let Some(valid) = surveys.min_by_key(|valid| &valid.position) else {
-            return Vec::new();
-        };
+pub(super) fn plan(planning: &Planning) -> Vec<Work> {
+    let plan_operation = |name: &String| {
+        let requests = planning.list_requests(name);
+        Work::after(planning.list_surveys(PRIORITY, &requests), move |planning| {
+            plan_surveyed(planning, &requests)
+        })
+    };
+    planning.writes.iter().map(plan_operation).collect()
+}
+
+fn plan_surveyed(planning: &Planning, requests: &[Request]) -> Vec<Work> {
+    let all = Vec::from_iter(requests.iter().filter_map(|request| planning.surveyed(request)));
+    let Some(valid) = all.iter().find(|surveyed| !surveyed.survey.changed.is_empty()) else {
+        return Vec::new();
+    };
+    let mut work = Vec::new();
+    for invalid in all.iter().filter(|surveyed| surveyed.survey.class == Class::Rejected) {
         let requests =
             vec![invalid.request.clone(), Request { client: 1, ..valid.request.clone() }];
-        let (schedule, reads) = (Schedule::Rejection(Rejection), planning.list_reads(&[valid]));
-        vec![Entry::new(Stage::FirstFaults, 0, planning.new_experiment(requests, schedule, reads))]
+        let experiment =
+            planning.new_experiment(requests, Schedule::Rejection, planning.list_reads(&[valid]));
+        work.push(Work::Run(Entry::new(Pass::Second.faults(0), experiment)));
     }
+    work
+}
 
-    fn request_count(&self) -> u32 {
-        2
-    }
-
+impl Kind for Rejection {
     fn perform(&self, caller: &mut ScriptCaller<'_>, calls: &[Call]) -> Performance {
         caller.send_in_turn(calls, Watch::default())
     }
@@ -45,12 +50,8 @@ impl Kind for Rejection {
         (trial.replies[&0].class != Class::Rejected).then_some("the first request was not rejected")
     }
 
-    fn allowed_orders(&self, clients: Order, _: &Trial) -> Vec<Order> {
-        vec![vec![clients[1]]]
-    }
-
-    fn allows_errors(&self) -> bool {
-        false
+    fn allowed(&self, clients: Order, trial: &Trial) -> Allowed {
+        Allowed { errors: false, ..Allowed::new(vec![vec![clients[1]]], trial) }
     }
 
     fn classify(&self, _: &Judge<'_>, _: &Trial, _: &mut Nearest) -> Result<Reason, PlanError> {

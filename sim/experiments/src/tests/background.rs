@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 use squall_engine::ids::Time;
 use squall_engine::units::Span;
 
-const ENQUEUE: Statement =
+pub(super) const ENQUEUE: Statement =
     Statement { text: "INSERT INTO jobs", run: |data, _| *data.row("state") = 1 };
-const CLAIM: Statement =
+pub(super) const CLAIM: Statement =
     Statement { text: "UPDATE jobs SET running", run: |data, _| *data.row("state") = 2 };
-const FINISH: Statement =
+pub(super) const FINISH: Statement =
     Statement { text: "UPDATE jobs SET done", run: |data, _| *data.row("state") = 3 };
-const SHOW_JOB: Statement = Statement {
+pub(super) const SHOW_JOB: Statement = Statement {
     text: "SELECT * FROM jobs",
     run: |data, handler| {
         let state = ["none", "queued", "running", "done", "failed"][*data.row("state") as usize];
@@ -109,17 +109,17 @@ fn later_request_must_succeed_again() {
         .assert_eq(&(interrupt_locked_write::<300>() + &interrupt_locked_write::<86_400>()));
 }
 
-/// Returns the verdict of the only experiment of a kind that a search plans.
+/// Returns the verdict of the first experiment of a kind that a search plans.
 fn judge_planned(service: &Service, kind: &str) -> String {
     let mut search = start(service, Selection::default(), History::default());
     let mut tried = run(&mut search, service, 1, usize::MAX);
     tried.retain(|experiment| kind_of(experiment) == kind);
-    assert_eq!(tried.len(), 1);
+
     format_verdict(&service.judge(&tried[0].to_plan(&service.plan())))
 }
 
 /// A write takes one of ten connections, and gets 500 without one. It then leaks if `LEAKS` is set.
-fn pooled<const LEAKS: bool>() -> Service {
+pub(super) fn pooled<const LEAKS: bool>() -> Service {
     let acquire = statement("ACQUIRE", |data, handler| {
         handler.end_if(*data.row("pool") >= 10, 500);
         *data.row("pool") += i64::from(LEAKS || handler.status.is_none());

@@ -1,16 +1,16 @@
 //! Tests what statements and rows add: the order of holds, screening, and the comparison of rows.
 
 use super::revised::verdict;
-use super::search::{kind_of, run, start};
+use super::search::{kind_of, run, run_first_pass, start};
 use super::services::{Service, Statement, statement};
 use super::transcript::experiment;
-use crate::conflicts::Promise;
-use crate::screening::Screening;
-use crate::survey::Survey;
+use crate::data::Survey;
+use crate::kinds::races::interleavings::Promise;
 use crate::traffic::{Call, Response};
 use crate::{Experiment, History, Point, Selection, Step};
 use expect_test::expect;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 const CREATE: Statement = Statement {
     text: "INSERT INTO lists",
@@ -79,7 +79,7 @@ fn row_that_no_order_leaves_is_a_warning() {
         rows-differ: table:notes, after add+remove
         because: Data has outlived a deletion: the table `notes` has the row {"id":1,"list":1}, but the nearest sequential run, A then B, has no such row. B deleted from `lists` between A's SELECT and its INSERT on `notes`. A (`POST /lists/{id}`) got status 200 and B (`DELETE /lists/{id}`) got status 200. No read shows this.
     "#]].assert_eq(&verdict(&racy, orphan.clone(), 1));
-    assert!(verdict(&racy, orphan.clone(), 0).starts_with("passed"));
+    assert!(verdict(&racy, orphan.clone(), 0).starts_with("rows-differ"));
     assert!(verdict(&notes(&[FIND, ADD_IF_FOUND]), orphan, 1).starts_with("passed"));
 }
 
@@ -112,21 +112,47 @@ fn column_is_named_with_its_row_and_can_be_ignored_by_both() {
     }
 }
 
-fn screen(service: &Service) -> (Vec<Experiment>, Screening) {
-    let mut search = start(service, Selection::default(), History::default());
-    let tried = run(&mut search, service, 1, usize::MAX);
-    assert_eq!(search.summary().screened, 0);
-    (tried, search.history().screening)
+/// Returns the races that get separate runs in the first pass.
+fn list_confirmations(service: &Service) -> Vec<Experiment> {
+    let (_, mut tried) = run_first_pass(service);
+    tried.retain(|experiment| ["holds", "pairs"].contains(&kind_of(experiment)));
+    tried
 }
 
 #[test]
-fn suspect_of_screening_is_the_first_hold_to_run() {
-    let (tried, screening) = screen(&notes(&[PING, FIND, PING, ADD, PING]));
-    let first = tried.iter().find(|experiment| kind_of(experiment) == "holds").unwrap();
-    assert_eq!((screening.suspects.len(), first.name()), (1, "add+remove".to_string()));
-    assert_eq!(json!(first.schedule), json!({ "hold": { "call": 3 } }));
-    let (_, screening) = screen(&notes(&[PING, FIND, PING, ADD_IF_FOUND, PING]));
-    assert!(screening.suspects.is_empty() && !screening.clean.is_empty(), "{screening:?}");
+fn only_a_suspect_gets_a_separate_run_in_the_first_pass() {
+    let [only] = &list_confirmations(&notes(&[PING, FIND, PING, ADD, PING]))[..] else {
+        panic!("expected one")
+    };
+    assert_eq!(
+        (only.name(), json!(only.schedule)),
+        ("add+remove".into(), json!({ "hold": { "call": 3 } }))
+    );
+    assert_eq!(list_confirmations(&notes(&[PING, FIND, PING, ADD_IF_FOUND, PING])), []);
+}
+
+#[test]
+fn crash_of_a_screen_hides_no_suspect_before_or_after_it() {
+    let crash = statement("UPDATE lists SET seen = 1", |data, handler| {
+        data.has_crashed |= data.table("lists").iter().all(|row| row["id"] != handler.args["id"]);
+    });
+    let on_list = json!({ "http": "PUT /lists/{id}", "args": { "id": { "result": "write/id" } } });
+    for name in ["aaa", "edit"] {
+        let service = notes(&[FIND, ADD]).with(name, on_list.clone(), &[FIND, crash]);
+        let names = BTreeSet::from_iter(list_confirmations(&service).iter().map(Experiment::name));
+        assert_eq!(names, ["add+remove".to_string(), format!("{name}+remove")].into());
+    }
+}
+
+#[test]
+fn screen_suspects_a_serial_number_that_is_given_twice() {
+    let read =
+        statement("SELECT max(id) FROM notes", |data, handler| handler.read = *data.row("note"));
+    let insert = statement("INSERT INTO notes", |data, handler| {
+        *data.row("note") += 1;
+        data.table("notes").push(json!({ "id": handler.read }));
+    });
+    assert_eq!(list_confirmations(&notes(&[read, insert]))[0].name(), "add+add");
 }
 
 #[test]
@@ -135,6 +161,7 @@ fn screened_experiment_counts_as_remaining() {
     let mut search = start(&service, Selection::default(), History::default());
     assert_eq!(kind_of(&run(&mut search, &service, 1, 1)[0]), "screens");
     let covered = search.covered();
+    assert_eq!((covered.first_pass.pairs.done, covered.first_pass.pairs.planned), (4, 4));
     assert!(covered.screened > 0 && covered.total().done == 0 && !covered.has_compared);
 }
 
@@ -183,7 +210,11 @@ fn holds_are_ordered_by_conflicts_and_none_is_discarded() {
         Redundant: PING
     "#]]
     .assert_eq(&lines);
-    assert_eq!(own.list_early_commits(), [Point::Call(7)]);
+    let first_writes = own.rank_holds(&other).into_iter().filter(|hold| hold.is_first_write);
+    assert!(first_writes.map(|hold| &hold.access.point).eq([&Point::Call(6)]));
+    let (commits, others): (Vec<_>, Vec<_>) = own.places.iter().partition(|place| place.can_tear);
+    assert!(commits.iter().map(|place| &place.point).eq(&[7, 9].map(Point::Call)));
+    assert!(others.iter().map(|place| &place.point).eq(&[1, 2, 3, 4, 6, 8].map(Point::Call)));
 }
 
 #[test]
@@ -193,4 +224,21 @@ fn calls_without_statements_keep_their_order() {
     let holds =
         own.rank_holds(&own).into_iter().map(|hold| (hold.access.point.clone(), hold.promise));
     assert!(holds.eq([2, 1, 0].map(|index| (Point::Call(index), Promise::Unknown))));
+}
+
+#[test]
+fn first_hold_of_a_transaction_passes_an_insertion_but_no_update() {
+    let other = survey(&["DELETE FROM visits", "DELETE FROM lists"]);
+    for (first_write, expected) in [("INSERT INTO visits", 4), ("UPDATE visits SET count = 1", 2)] {
+        let held = survey(&[
+            "BEGIN",
+            "SELECT 1 FROM visits",
+            first_write,
+            "SELECT 1 FROM lists",
+            "UPDATE lists SET size = 1",
+            "COMMIT",
+        ]);
+        let first = held.rank_holds(&other).into_iter().filter(|hold| hold.is_first_write);
+        assert!(first.map(|hold| &hold.access.point).eq([&Point::Call(expected)]));
+    }
 }

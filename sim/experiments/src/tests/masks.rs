@@ -1,8 +1,8 @@
 //! Tests the masks and the comparison of states.
 
-use crate::differences::compare;
-use crate::masks::Relation;
-use crate::trial::{Key, State};
+use crate::compare::differences::compare;
+use crate::compare::masks::Relation;
+use crate::data::{Key, State};
 use crate::{Class, Masks, Reply};
 
 fn state(body: &str) -> State {

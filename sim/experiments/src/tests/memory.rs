@@ -99,11 +99,15 @@ impl<'a> Memory<'a> {
             300..500 => Class::Rejected,
             _ => Class::Unknown,
         };
+        let line = self.config.operations[&request.call.operation].line();
+        let (method, path) = line.split_once(' ').unwrap();
         let reply = Reply {
+            method: method.to_string(),
+            path: path.to_string(),
             class,
             status,
             body: if class == Class::Succeeded { request.handler.body } else { Value::Null },
-            request: self.config.operations[&request.call.operation].line().to_string(),
+            request: line.to_string(),
             args: request.call.args,
             ..Reply::default()
         };
@@ -226,7 +230,7 @@ impl Client for Memory<'_> {
 
 impl System for Memory<'_> {
     fn can_continue(&self) -> bool {
-        true
+        !self.data.has_crashed
     }
 
     fn workload_calls(&self) -> Vec<CallRecord> {

@@ -1,4 +1,4 @@
-//! Transcripts for the rules that plans of release 0.1.5 lack, and for the repros of failures.
+//! Transcripts for hangs, the data of a setup, the repros of failures, and plans of each revision.
 
 use super::services::{INCREMENT, SELECT, SHOW_COUNT, Service, Statement, UPDATE, statement};
 use super::transcript::{after_reply, experiment, format_verdict, kill, twins};
@@ -73,7 +73,7 @@ fn data_of_the_setup_must_survive_a_fault() {
         write-lost: item, after write
         because: Data is missing: `GET /items/{id}` gets status 404, but the nearest sequential run, A alone, has status 200. A (`POST /item`) got status 200. web1 was killed after the reply. That is still so 2h later.
     "#]].assert_eq(&verdict(&forgetful::<201>(), kill_after_setup(), 1));
-    assert!(verdict(&forgetful::<201>(), kill_after_setup(), 0).starts_with("partial-effect"));
+    assert!(verdict(&forgetful::<201>(), kill_after_setup(), 0).starts_with("write-lost: item\n"));
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn distinct_values_are_counted_across_reads() {
         because: `GET /tickets/{id}` has 1 distinct value in `/seat`, but the nearest sequential run, A then B, has 2 distinct values. A (`POST /item`) got status 200 and B (`POST /item`) got status 200. Both were sent at once.
         masked: read/seat
     "#]].assert_eq(&verdict(&racy, twins(), 1));
-    assert!(verdict(&racy, twins(), 0).starts_with("passed"));
+    assert!(verdict(&racy, twins(), 0).starts_with("no-serial-order: read/seat\n"));
     let next = statement("NEXTVAL", |data, handler| {
         handler.read = *data.row("count");
         *data.row("count") += 1;
@@ -140,7 +140,7 @@ fn server_error_of_only_the_sequential_run_is_a_warning() {
         sequential-error: write+write
         because: Both requests succeeded, although in sequence one fails: A (`POST /item`) got status 200 and B (`POST /item`) got status 200, but the nearest sequential run, A then B, has status 200 and status 500. Both were sent at once.
     "#]].assert_eq(&verdict(&service, twins(), 1));
-    assert!(verdict(&service, twins(), 0).starts_with("no-serial-order"));
+    assert!(verdict(&service, twins(), 0).starts_with("sequential-error"));
     let decrement = statement("DECREMENT", |data, _| *data.row("count") -= 1);
     let doubled = verdict(&Service::new(&[check, decrement], SHOW_COUNT), twins(), 1);
     assert!(doubled.starts_with("no-serial-order"), "{doubled}");

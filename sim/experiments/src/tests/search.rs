@@ -1,11 +1,14 @@
 //! Tests which experiments a search plans, in which order, and what the next search repeats.
 
-use super::services::{INCREMENT, SELECT, SHOW_COUNT, Service, UPDATE};
+use super::background::{CLAIM, ENQUEUE, FINISH, SHOW_JOB, pooled};
+use super::services::{INCREMENT, SELECT, SHOW_COUNT, Service, UPDATE, statement};
 use crate::search::RunResult;
-use crate::{Experiment, History, Next, Search, Selection, Ticket};
+use crate::{Experiment, ExperimentResult, History, Next, Search, Selection, Ticket, TimeLimit};
 use serde_json::json;
 use squall_engine::plan::Plan;
+use squall_engine::units::Span;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 fn service() -> Service {
     Service::new(&[SELECT, UPDATE], SHOW_COUNT)
@@ -17,19 +20,34 @@ pub(super) fn start(service: &Service, selection: Selection, history: History) -
     Search::new(&service.plan(), selection, history).unwrap()
 }
 
-/// Runs an experiment, and returns it.
+/// Runs an experiment, and returns it. Each takes a second.
 fn finish(search: &mut Search, service: &Service, (ticket, plan): (Ticket, Plan)) -> Experiment {
-    let verdict = service.judge(&plan);
-    let violation = verdict.failure.map(|failure| failure.cause);
-    let result = RunResult {
-        has_passed: violation.is_none(),
-        violation,
-        comparison: verdict.comparison,
-        is_effective: verdict.is_effective,
-        result: verdict.result,
+    let trial = service.perform(&plan, None);
+    let (violation, comparison, result) = if trial.is_interrupted {
+        (Some("crash".to_string()), Default::default(), ExperimentResult::without_verdict(&trial))
+    } else {
+        let verdict = service.judge(&plan);
+        (verdict.failure.map(|failure| failure.cause), verdict.comparison, verdict.result)
     };
-    search.record_result(ticket, &result);
+    let run = RunResult { has_passed: violation.is_none(), violation, comparison, result };
+    search.record_result(ticket, run, Duration::from_secs(1));
     Experiment::of_plan(&plan).unwrap()
+}
+
+fn with_left(seconds: u64) -> Option<TimeLimit> {
+    Some(TimeLimit { total: Duration::from_secs(600), left: Duration::from_secs(seconds) })
+}
+
+/// Runs the first pass of a test that has all its time left.
+pub(super) fn run_first_pass(service: &Service) -> (Search, Vec<Experiment>) {
+    let (mut search, mut tried) =
+        (start(service, Selection::default(), History::default()), Vec::new());
+    while search.covered().first_pass.runs.done < search.covered().first_pass.runs.planned {
+        assert_eq!(search.peek(with_left(600)), Next::Experiment);
+        let next = search.start_next(with_left(600)).unwrap();
+        tried.push(finish(&mut search, service, next));
+    }
+    (search, tried)
 }
 
 /// Runs at most `limit` experiments, `jobs` at a time. Those of a batch end in reverse order.
@@ -43,9 +61,9 @@ pub(super) fn run(
     while finished.len() < limit {
         let mut running = Vec::new();
         while running.len() < jobs
-            && let Next::Run(next) = search.start_next()
+            && let Some(next) = search.start_next(None)
         {
-            running.push(*next);
+            running.push(next);
         }
         if running.is_empty() {
             break;
@@ -65,7 +83,7 @@ fn to_set(experiments: &[Experiment]) -> BTreeSet<String> {
 }
 
 pub(super) fn kind_of(experiment: &Experiment) -> &'static str {
-    experiment.schedule.name().unwrap().key
+    experiment.schedule.name().key
 }
 
 #[test]
@@ -89,14 +107,85 @@ fn shards_together_try_what_one_search_does() {
 }
 
 #[test]
-fn no_kind_waits_until_another_has_finished() {
-    let kinds = Vec::from_iter(run_all(Selection::default(), 1).iter().map(kind_of));
-    let first = |kind| kinds.iter().position(|own| *own == kind).unwrap();
-    let last = |kind| kinds.iter().rposition(|own| *own == kind).unwrap();
-    for (kind, other) in [("holds", "pairs"), ("faults", "pairs"), ("faults", "holds")] {
-        assert!(first(kind) < last(other), "{kinds:?}");
+fn each_write_gets_a_fault_before_any_gets_a_second_and_workers_come_first() {
+    let add = statement("INSERT INTO counts", INCREMENT.run);
+    let service = worker(None).with("add", json!({ "http": "POST /add" }), &[add]);
+    let (_, mut tried) = run_first_pass(&service);
+    tried.retain(|experiment| kind_of(experiment) == "faults");
+    let names = Vec::from_iter(tried.iter().take(4).map(Experiment::name));
+    assert_eq!(names, ["write", "add", "write", "add"]);
+    assert_eq!(
+        json!(tried[0].schedule)["fault"]["at"]["shape"]["shape"],
+        "update jobs set running"
+    );
+}
+
+#[test]
+fn faults_get_their_share_of_the_first_pass_and_long_runs_follow_it() {
+    let (search, tried) = run_first_pass(&service());
+    let mut kinds = Vec::from_iter(tried.iter().map(kind_of));
+    kinds.retain(|kind| *kind != "surveys");
+    let faults = kinds[..20].iter().filter(|kind| **kind == "faults").count();
+    assert!((8..=10).contains(&faults) && !kinds.contains(&"idle_periods"), "{kinds:?}");
+    assert_eq!(search.peek(with_left(600)), Next::Seed);
+}
+
+#[test]
+fn unfinished_first_pass_leaves_the_last_tenth_to_seeds() {
+    let mut search = start(&service(), Selection::default(), History::default());
+    run(&mut search, &service(), 1, 3);
+    assert_eq!([61, 60].map(|left| search.peek(with_left(left))), [Next::Experiment, Next::Seed]);
+}
+
+fn worker(retry: Option<Span>) -> Service {
+    let service = Service::new(&[ENQUEUE], SHOW_JOB).with_job(&[CLAIM, FINISH], retry);
+    Service { replicas: 2, ..service }
+}
+
+#[test]
+fn unconfirmed_violation_is_listed_and_comes_first_in_the_next_search() {
+    let (search, _) = run_first_pass(&worker(None));
+    assert!(search.unconfirmed().map(|violation| &violation.key.reason).eq(["stuck"]));
+    let history: History = serde_json::from_value(json!(search.history())).unwrap();
+    assert!(history.findings.is_empty() && history.unconfirmed.len() > 1);
+    // A confirmed violation stands for the others with its key, but a recovery does not.
+    for (retry, remaining) in [(None, 0), (Some(Span::secs(3_600)), history.unconfirmed.len() - 1)]
+    {
+        let mut service = worker(retry);
+        service.config["programs"]["web"]["command"] = json!(["web", "2"]);
+        let mut search = start(&service, Selection::default(), history.clone());
+        let next = search.start_next(with_left(600)).unwrap();
+        assert_eq!(search.unconfirmed().count(), 1, "an abandoned run confirms nothing");
+        finish(&mut search, &service, next);
+        assert_eq!(
+            (search.history().findings.len(), search.history().unconfirmed.len()),
+            (1, remaining)
+        );
     }
-    assert!(first("pairs") < last("surveys"), "{kinds:?}");
+}
+
+#[test]
+fn fault_that_has_crashed_a_service_leaves_the_first_pass() {
+    let show = statement("SELECT count", |data, handler| {
+        data.has_crashed |= data.last_kill.is_some();
+        (SHOW_COUNT.run)(data, handler);
+    });
+    let service = Service::new(&[INCREMENT, INCREMENT, INCREMENT], show);
+    let count_kills = |tried: &[Experiment]| {
+        let faults = tried.iter().map(|experiment| json!(experiment.schedule)["fault"].take());
+        faults.filter(|fault| fault["cuts"] == false && fault["at"]["call"].is_number()).count()
+    };
+    let (mut search, first) = run_first_pass(&service);
+    let later = run(&mut search, &service, 1, usize::MAX);
+    assert_eq!([count_kills(&first), count_kills(&later)], [1, 2]);
+}
+
+#[test]
+fn finding_of_a_burst_is_repeated() {
+    let (search, _) = run_first_pass(&pooled::<false>());
+    let mut next = start(&pooled::<false>(), Selection::default(), search.history());
+    assert!(next.has_repetitions() && next.invalid_findings() == 0);
+    assert_eq!(kind_of(&run(&mut next, &pooled::<false>(), 1, 1)[0]), "bursts");
 }
 
 #[test]
@@ -145,7 +234,7 @@ fn new_build_covers_nothing_and_begins_with_what_was_not_tried() {
     let mut service = Service::new(&[SELECT, SELECT, SELECT, INCREMENT], SHOW_COUNT);
     let mut search = start(&service, Selection::default(), History::default());
     let old = run(&mut search, &service, 1, 8);
-    assert_eq!(search.covered().total().done, 5);
+    assert_eq!(search.covered().total().done, 7);
     service.config["programs"]["web"]["command"] = json!(["web", "2"]);
     let mut search = start(&service, Selection::default(), search.history());
     assert_eq!(search.covered().total().done, 0);

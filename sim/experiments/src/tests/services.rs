@@ -15,6 +15,8 @@ pub(super) struct Data {
     /// The numbers that a kill resets.
     memory: BTreeMap<&'static str, i64>,
     pub(super) last_kill: Option<Time>,
+    /// Setting this fails the run, as a panic of a program does.
+    pub(super) has_crashed: bool,
     /// The only data that appears as rows.
     pub(super) tables: BTreeMap<&'static str, Vec<Value>>,
 }
@@ -24,7 +26,7 @@ impl Data {
         let (rows, memory) = Default::default();
         let names = ["lists", "notes"].into_iter().filter(|_| has_sql);
         let tables = names.map(|name| (name, Vec::new())).collect();
-        Data { now: Time::ZERO, seed, rows, memory, last_kill: None, tables }
+        Data { now: Time::ZERO, seed, rows, memory, last_kill: None, has_crashed: false, tables }
     }
 
     pub(super) fn table(&mut self, name: &str) -> &mut Vec<Value> {

@@ -1,5 +1,7 @@
 //! The rules that releases have added, and that stored plans of earlier releases lack.
 //!
+//! A rule keeps the run of a stored plan. A corrected verdict needs none.
+//!
 //! To add a rule, add a field here and a `PlanKey`. In `subject/plan_config.rs`, set the key in
 //! `add_defaults` and read it in `take_rules`.
 
@@ -27,11 +29,20 @@ impl Rules {
     /// The revision of new plans. Revision 3 decodes MySQL: see `wire::Protocol::revision`.
     pub(crate) const REVISION: u32 = 3;
 
-    /// Returns true for a plan of release 0.1.6 or later. Its calls have distinct texts and decode
-    /// `Location`, its read-backs and tries wait for rate limits and late resources, and its
-    /// rollouts have controls with the other faults and with more requests. Its cookies have a
-    /// domain and a path, a `data:` URL can be a file, and derived JSON is valid for any result.
-    pub(crate) fn is_revised(self) -> bool {
+    /// Returns true if two texts of one call differ.
+    pub(crate) fn sends_distinct_texts(self) -> bool {
+        self.revision >= 1
+    }
+
+    /// Returns true if `Location` is decoded, brackets in a target are encoded, a `data:` URL can
+    /// be a file, and derived JSON is valid for any result.
+    pub(crate) fn encodes_strictly(self) -> bool {
+        self.revision >= 1
+    }
+
+    /// Returns true if a session behaves like one browser: it has one address, and its cookies have
+    /// a domain and a path, and replace the recorded ones.
+    pub(crate) fn has_browser_sessions(self) -> bool {
         self.revision >= 1
     }
 

@@ -57,9 +57,9 @@ pub(crate) fn judge(
     if outcome.ending != Ending::Passed
         || !is_experiment && plan.config["compare"]["replicas"].is_null()
     {
-        return Ok(ExperimentResult::default());
+        return Ok(trial.as_ref().map(ExperimentResult::without_verdict).unwrap_or_default());
     }
-    let Some(trial) = trial else {
+    let Some(trial) = trial.filter(|trial| !trial.is_interrupted) else {
         outcome.ending =
             Ending::Undecided("the data for the comparison could not be set up".into());
         return Ok(ExperimentResult::default());

@@ -80,9 +80,13 @@ impl Interceptor {
         self.locator = Some(Locator::default());
     }
 
-    /// Returns true if the next step of a node must report its call sites.
-    pub(crate) fn wants_call_sites(&self) -> bool {
-        self.locator.is_some() && self.watch.is_some()
+    /// Returns true if the next step of a node must report its call sites. Those of a database
+    /// server explain nothing, and finding them takes seconds.
+    pub(crate) fn wants_call_sites(&self, node: &str) -> bool {
+        let is_query = |step: &Step| {
+            step.node == node && step.call.as_ref().is_some_and(|call| call.is_to_database())
+        };
+        self.locator.is_some() && self.watch.is_some() && !self.steps.iter().any(is_query)
     }
 
     /// Takes the call sites of a node's step. Call this before [`Interceptor::filter`].

@@ -30,14 +30,14 @@ struct Scripted<'a> {
 }
 
 impl DeclaredWorkload {
-    /// Performs the run's task, and stores its trial if no violation has interrupted it.
+    /// Performs the run's task, and stores its trial.
     pub(crate) fn run_script(&self, run: &Run, cx: &mut dyn ScriptContext<Operation>) {
         let Some(task) = &run.task else { return };
         self.is_scripted.set(true);
         let mut system =
             Scripted { cx, declared: self, run, calls: VecMap::new(), next_id: FIRST_ID };
         let trial = experiments::run_script(task, &mut system);
-        run.trial.set(cx.can_continue().then_some(trial));
+        run.trial.set(Some(trial));
     }
 
     fn to_reply(&self, record: &Record) -> Reply {
@@ -53,7 +53,11 @@ impl DeclaredWorkload {
         let body = result.map(|it| it.value.clone()).unwrap_or_default();
         let answer = result.and_then(|it| it.model.as_ref()).map(|it| json!(it));
         let (status, event) = (record.status, result.map(|_| record.event));
+        let line = self.fill_request_line(record);
+        let (method, target) = line.split_once(' ').unwrap_or_default();
         Reply {
+            method: method.to_string(),
+            path: target.split('?').next().unwrap_or_default().to_string(),
             class,
             status,
             body,

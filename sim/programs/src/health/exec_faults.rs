@@ -12,7 +12,7 @@ const NO_PACKETS: &str = "no packet passed between nodes meanwhile, and loopback
 
 /// Changes only a run that has passed, after all checks, so no verdict depends on the result.
 pub(crate) fn mark_missed_faults(run: &Run, plan: &Plan, outcome: &mut Outcome) {
-    if run.exec_node.is_none() || !run.rules.is_revised() || outcome.ending != Ending::Passed {
+    if run.exec_node.is_none() || outcome.ending != Ending::Passed {
         return;
     }
     let test_end = run.cluster().last_driver_exit().unwrap_or(Time::MAX);

@@ -16,7 +16,7 @@ pub(super) fn list(run: &Run, config: &Config, routes: &[Route]) -> Vec<(String,
             |it: &Route| it.node == node && it.has_worked() && !it.is_bare_connection();
         health.requests.reached.contains(&node)
             // A worker fetches its load, and listens only for metrics or health checks.
-            || run.rules.is_revised() && health.requests.callers.contains(&node)
+            ||  health.requests.callers.contains(&node)
             || health.network.datagram_receivers.contains(&node)
             || routes.iter().any(is_answered)
             // Clients use the standard input, and drivers may use files and Unix sockets.

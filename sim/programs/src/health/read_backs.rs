@@ -24,7 +24,7 @@ pub(super) fn warning(run: &Run, plan: &Plan, outcome: &Outcome) -> Option<Proto
         }
     }
     // The few operations of a shrunk plan say nothing about the scenario.
-    if counts.checked > 0 || plan.operations.is_some() || !run.rules.is_revised() {
+    if counts.checked > 0 || plan.operations.is_some() {
         return None;
     }
     let writes = declared.list_unchecked_writes();

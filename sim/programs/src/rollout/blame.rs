@@ -90,17 +90,6 @@ pub(super) fn list_failures(traffic: &Traffic) -> Vec<Group<'_>> {
     groups
 }
 
-/// Excuses each error that the route ever gets in the run without any fault. This is the rule of
-/// plans from before release 0.1.6.
-pub(super) fn excuse_known_errors(groups: &mut [Group<'_>], control: &Traffic) {
-    for group in groups {
-        let mut requests = control.requests(group.route).iter();
-        if requests.any(|request| request.failure() == Some(group.error)) {
-            (group.blamed, group.is_background) = (0, true);
-        }
-    }
-}
-
 /// Compares the failures of a run with its controls.
 pub(super) struct Examiner<'a> {
     controls: &'a Controls<'a>,
@@ -112,7 +101,7 @@ pub(super) struct Examiner<'a> {
 
 impl<'a> Examiner<'a> {
     pub(super) fn new(controls: &'a Controls<'a>) -> Result<Examiner<'a>, PlanError> {
-        let plain = controls.run_without_rollout(OtherFaults::Kept)?;
+        let plain = controls.run_without_rollout()?;
         Ok(Examiner { controls, plain, alone: None })
     }
 

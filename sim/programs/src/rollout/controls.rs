@@ -81,11 +81,8 @@ impl<'a> Controls<'a> {
         self.plan_with(if others == OtherFaults::Kept { &self.other_faults } else { &[] }, length)
     }
 
-    pub(super) fn run_without_rollout(
-        &self,
-        others: OtherFaults,
-    ) -> Result<Arc<Traffic>, PlanError> {
-        (self.runner)(Control::new(self.plan_without_rollout(others, Span::ZERO)))
+    pub(super) fn run_without_rollout(&self) -> Result<Arc<Traffic>, PlanError> {
+        (self.runner)(Control::new(self.plan_without_rollout(OtherFaults::Kept, Span::ZERO)))
     }
 
     pub(super) fn run_rollout_alone(&self) -> Result<Arc<Traffic>, PlanError> {

@@ -16,8 +16,6 @@ pub(crate) struct Traffic {
     pub(super) new_requests: Option<u64>,
     pub(super) has_begun: bool,
     pub(super) is_unfinished: bool,
-    /// False for a plan from before release 0.1.6.
-    pub(super) is_revised: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,7 +103,6 @@ impl Traffic {
             new_requests: rollouts.count_new_requests(run, table, external),
             has_begun: !rollouts.phases.is_empty(),
             is_unfinished: steps.any(|step| !matches!(step, Step::Wait(_) | Step::Enter(_))),
-            is_revised: run.rules.is_revised(),
         };
         let key_of = |line: String, server| RouteKey {
             line,
@@ -119,7 +116,7 @@ impl Traffic {
                 series.requests.push(ClientRequest { event: Some(*event), ..request });
             }
         }
-        let declared = run.cluster().declared.clone().filter(|_| run.rules.is_revised());
+        let declared = run.cluster().declared.clone();
         for ((peers, route), row) in table.rows.iter() {
             let is_load = matches!(peers.source, Source::Client | Source::Driver | Source::Test)
                 || run.roster.is_client_program(peers.client);
@@ -140,7 +137,7 @@ impl Traffic {
                 .filter(|sample| sample.error().is_some() || sample.ended.is_some())
             {
                 let mut request = rollouts.describe(run, table, server, sample);
-                if run.rules.is_revised() && rollouts.is_absent(peers.client, request.ended) {
+                if rollouts.is_absent(peers.client, request.ended) {
                     request.phase = None;
                 }
                 series.requests.push(request);

@@ -1,7 +1,7 @@
 //! Lists the requests of a rollout by phase and result, and applies `checks.rollout_failures`.
 
 use super::blame::{self, Examiner, Group};
-use super::controls::{Controls, OtherFaults, Runner};
+use super::controls::{Controls, Runner};
 use super::steps::Phase;
 use super::traffic::{ClientRequest, RouteKey, Traffic};
 use crate::assertions::{LateFailure, warning};
@@ -64,13 +64,6 @@ impl Traffic {
         limit: Option<u64>,
     ) -> Result<Vec<Group<'_>>, PlanError> {
         let mut groups = blame::list_failures(self);
-        if !self.is_revised {
-            if !groups.is_empty() {
-                let control = controls.run_without_rollout(OtherFaults::Removed)?;
-                blame::excuse_known_errors(&mut groups, &control);
-            }
-            return Ok(groups);
-        }
         let is_within_limit = |groups: &[Group<'_>]| limit >= Some(count_blamed(groups));
         if is_within_limit(&[]) {
             groups.splice(0..0, blame::list_rejections(self, controls)?);

@@ -84,7 +84,7 @@ impl Program {
                 inputs.extend(connections.reset(client));
             }
         }
-        run.machine(id).locates_calls = interceptor.wants_call_sites();
+        run.machine(id).locates_calls = interceptor.wants_call_sites(&self.process.name);
         let Some((mut response, mut lines)) = self.process.run(cx, inputs) else { return };
         interceptor
             .on_call_sites((id, &self.process.name), std::mem::take(&mut response.call_sites));

@@ -1,5 +1,5 @@
-//! Checks the direction of imports between the layers of the engine, of `sim/programs` and of
-//! the CLI.
+//! Checks the direction of imports between the layers of the engine, of `sim/programs`, of
+//! `sim/experiments` and of the CLI.
 
 use super::check_files;
 use squall_tests::workspace::read;
@@ -89,6 +89,18 @@ const PROGRAMS_EXCEPTIONS: &[(&str, &str)] = &[
     ("workloads/declared/variation.rs", "subject"),
 ];
 
+/// The layers of `sim/experiments`, from the bottom up. They have no exceptions.
+const EXPERIMENTS_LAYERS: &[&[&str]] = &[
+    &["data"],
+    &["run"],
+    &["derive"],
+    &["compare"],
+    &["explain"],
+    &["kinds"],
+    &["search"],
+    &["recipe"],
+];
+
 /// Returns the text after each `crate::` in a file, ignoring the file's unit tests.
 fn crate_paths(text: &str) -> impl Iterator<Item = &str> {
     let code = text.split("#[cfg(test)]\nmod tests").next().unwrap_or(text);
@@ -131,6 +143,22 @@ fn engine_layers_import_only_from_lower_layers() {
 #[test]
 fn programs_layers_import_only_from_lower_layers() {
     check_layers("sim/programs/src/", PROGRAMS_LAYERS, PROGRAMS_EXCEPTIONS);
+}
+
+#[test]
+fn experiments_layers_import_only_from_lower_layers() {
+    let (root, layers) = ("sim/experiments/src/", EXPERIMENTS_LAYERS.concat());
+    check_layers(root, EXPERIMENTS_LAYERS, &[]);
+    // A module outside the layers, or a re-export of the crate's root, could hide an import.
+    check_files(".rs", |path, text| {
+        let Some(file) = path.strip_prefix(root) else { return Vec::new() };
+        if file == "lib.rs" || file.starts_with("tests/") {
+            return Vec::new();
+        }
+        let names = crate_paths(text).flat_map(imported_modules).chain([first_segment(file)]);
+        let unknown = names.filter(|name| !layers.contains(name));
+        unknown.map(|name| format!("{path}: `{name}` is no layer")).collect()
+    });
 }
 
 #[test]

@@ -5,9 +5,10 @@
 use super::same_lines::{self, Lines};
 use super::test::SeedQueue;
 use squall_engine::plan::Plan;
+use squall_engine::run::Ending;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::PlanError;
-use squall_experiments::{ExperimentResult, Next, Search, Ticket, record_failure};
+use squall_experiments::{ExperimentResult, Next, Search, Ticket, TimeLimit, record_failure};
 use squall_explore::FinishedRun;
 use squall_explore::sweep::{Finding, RunFeedback, Strategy, Task, Variant};
 use std::collections::BTreeMap;
@@ -15,8 +16,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
-/// Experiments get this many times as long as seeds.
-const EXPERIMENTS_PER_SEEDS: u32 = 4;
 /// How long a thread waits if the remaining experiments need the surveys of other threads.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -44,10 +43,9 @@ pub(super) struct State {
     running: BTreeMap<u64, (Work, Duration)>,
     /// The result of each worker thread's latest run, until the search has recorded it.
     results: Vec<(ThreadId, ExperimentResult)>,
-    has_started_all: bool,
-    experiment_time: Duration,
-    seed_time: Duration,
-    is_turn_of_seeds: bool,
+    /// The time limit of a test, and the value of the clock at which its search ends.
+    limit: Duration,
+    pub(super) search_end: Duration,
 }
 
 impl State {
@@ -56,18 +54,19 @@ impl State {
         index.map(|index| self.results.remove(index).1).unwrap_or_default()
     }
 
-    /// Returns true if a seed should run next. `turn` is how far the experiments get ahead.
-    fn prefers_seed(&mut self, turn: Duration) -> bool {
-        let Some(seeds) = &self.seeds else { return false };
-        let Some(search) = self.search.as_ref().filter(|_| !self.has_started_all) else {
-            return true;
-        };
-        if search.has_repetitions() || seeds.has_repetitions() {
-            return !search.has_repetitions();
+    fn time_limit(&self, now: Duration) -> Option<TimeLimit> {
+        let limit = TimeLimit { total: self.limit, left: self.search_end.saturating_sub(now) };
+        self.seeds.is_some().then_some(limit)
+    }
+
+    fn peek(&self, now: Duration) -> Next {
+        let repeats_seed = self.seeds.as_ref().is_some_and(SeedQueue::has_repetitions);
+        match &self.search {
+            Some(search) if search.has_repetitions() || !repeats_seed => {
+                search.peek(self.time_limit(now))
+            }
+            Some(_) | None => Next::Seed,
         }
-        let lead = self.experiment_time.saturating_sub(self.seed_time * EXPERIMENTS_PER_SEEDS);
-        self.is_turn_of_seeds = lead >= turn || self.is_turn_of_seeds && !lead.is_zero();
-        self.is_turn_of_seeds
     }
 }
 
@@ -75,18 +74,23 @@ impl State {
 pub(super) struct Dispatcher<'a> {
     state: Mutex<State>,
     clock: &'a (dyn Fn() -> Duration + Sync),
-    /// Experiments and seeds take long turns, because each change may cost a boot.
-    turn: Duration,
 }
 
 impl<'a> Dispatcher<'a> {
     pub(super) fn new(
         search: Option<Search>,
         seeds: Option<SeedQueue>,
-        turn: Duration,
+        limit: Duration,
         clock: &'a (dyn Fn() -> Duration + Sync),
     ) -> Dispatcher<'a> {
-        Dispatcher { state: Mutex::new(State { search, seeds, ..State::default() }), clock, turn }
+        let state = State {
+            search,
+            seeds,
+            limit,
+            search_end: clock().saturating_add(limit),
+            ..State::default()
+        };
+        Dispatcher { state: Mutex::new(state), clock }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
@@ -95,8 +99,7 @@ impl<'a> Dispatcher<'a> {
 
     /// Returns true if there is nothing left to start.
     pub(super) fn is_done(&self) -> bool {
-        let state = self.state();
-        state.has_started_all && state.seeds.is_none()
+        self.state().peek((self.clock)()) == Next::Done
     }
 
     /// Returns true if a finding of an earlier test has yet to be repeated.
@@ -118,10 +121,12 @@ impl<'a> Dispatcher<'a> {
         self.state().take_result();
         self.state().results.push((thread::current().id(), result.clone()));
         let outcome = &run.report.outcome;
-        let Some(comparison) = outcome.stats.observations().comparison else { return Ok(()) };
-        if outcome.violation().is_some() {
+        if outcome.ending != Ending::Passed {
             record_failure(&mut run.plan, result);
-        } else if let Some((code, [field, ..])) =
+            return Ok(());
+        }
+        let Some(comparison) = outcome.stats.observations().comparison else { return Ok(()) };
+        if let Some((code, [field, ..])) =
             comparison.warning.zip(comparison.differences.into_iter().next())
             && self.state().seeds.is_some()
         {
@@ -151,26 +156,24 @@ impl Strategy for &Dispatcher<'_> {
         let (mut guard, now) = (self.state(), (self.clock)());
         let state = &mut *guard;
         let is_experiment = state.search.is_some() && task.lane == 0;
-        if state.prefers_seed(self.turn) == is_experiment {
-            return Ok(None);
-        }
-        if let Some(seeds) = state.seeds.as_mut().filter(|_| !is_experiment) {
-            let seed = seeds.start_next();
-            state.running.insert(task.number, (Work::Seed(seed), now));
-            drop(guard);
-            return variant.planner.plan(seed).map(Some);
-        }
-        match state.search.as_mut().map_or(Next::Done, Search::start_next) {
-            Next::Run(next) => {
-                let (ticket, plan) = *next;
+        let limit = state.time_limit(now);
+        match (state.peek(now), &mut state.search, &mut state.seeds) {
+            (Next::Seed, _, Some(seeds)) if !is_experiment => {
+                let seed = seeds.start_next();
+                state.running.insert(task.number, (Work::Seed(seed), now));
+                drop(guard);
+                return variant.planner.plan(seed).map(Some);
+            }
+            (Next::Experiment, Some(search), _) if is_experiment => {
+                let (ticket, plan) = search.start_next(limit).expect("an experiment is due");
                 state.running.insert(task.number, (Work::Experiment(ticket.into()), now));
                 return Ok(Some(plan));
             }
-            Next::Done => state.has_started_all = true,
-            Next::Wait => {
+            (Next::Wait, ..) => {
                 drop(guard);
                 thread::sleep(POLL_INTERVAL);
             }
+            _ => {}
         }
         Ok(None)
     }
@@ -186,13 +189,16 @@ impl Strategy for &Dispatcher<'_> {
         let elapsed = (self.clock)().saturating_sub(began);
         let result = state.take_result();
         match (work, &mut state.search, &mut state.seeds) {
-            (Work::Experiment(ticket), Some(search), _) => {
-                search.record(*ticket, &run.report.outcome, result);
-                state.experiment_time += elapsed;
+            (Work::Experiment(ticket), Some(search), seeds) => {
+                // Without seeds, all runs count alike, so that one job always has the same order.
+                let time = if seeds.is_some() { elapsed } else { Duration::from_secs(1) };
+                search.record(*ticket, &run.report.outcome, result, time);
             }
-            (Work::Seed(seed), _, Some(seeds)) => {
+            (Work::Seed(seed), search, Some(seeds)) => {
                 seeds.record(seed, run);
-                state.seed_time += elapsed;
+                if let Some(search) = search {
+                    search.record_seed(elapsed);
+                }
             }
             _ => unreachable!("work comes from the search or from the seeds"),
         }

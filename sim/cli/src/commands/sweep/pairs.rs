@@ -26,7 +26,7 @@ pub(super) fn plan_search<'a>(
     history: History,
 ) -> Result<Result<(Planner<'a>, Search), Lack>, CliError> {
     // Without operations, the replaced settings could be invalid.
-    if let Err(lack) = Search::new(&planner.plan(seed)?, selection.clone(), History::default()) {
+    if let Some(lack) = Search::find_lack(&planner.plan(seed)?, selection.clone()) {
         return Ok(Err(lack));
     }
     let mut document = planner.document().clone();

@@ -1,9 +1,9 @@
 //! Leaves out the recorded reads of request logs and statistics, which no two runs share.
 
 use super::words::is_one_of;
-use crate::caller::SESSION;
 use crate::derive::calls::TrialCaller;
 use crate::derive::trial::ApiTrial;
+use crate::run::caller::SESSION;
 use squall_engine::units::Span;
 
 const WORDS: &str = "log logs audit auditlog metrics stats statistics analytics status";

@@ -7,7 +7,7 @@ use super::request::Place;
 use super::template::{Edit, Template};
 use super::words::{is_flag, is_name_key, is_selector, to_new_text};
 use super::{Entry, Operation, Replayed, Role};
-use crate::Reply;
+use crate::data::Reply;
 use crate::derive::attempts::{Outcome, Success, apply_overrides, to_omission};
 use crate::derive::calls::TrialCaller;
 use crate::derive::names::{simplify, suggests_deletion};
@@ -388,7 +388,7 @@ impl<'a> Replay<'a> {
             let problem = if reply.status == 200 { ", and no redirect" } else { "" };
             reply.summary = format!("{} with a page{problem}", reply.status);
             reply.summary.extend(
-                (!errors.is_empty()).then(|| format!(": {}", crate::differences::shorten(&errors))),
+                (!errors.is_empty()).then(|| format!(": {}", crate::data::shorten(&errors))),
             );
             reply.body = errors.into();
         }
@@ -522,7 +522,7 @@ impl ApiTrial<'_> {
             return Ok(());
         }
         self.add_lookups(endpoint);
-        let links = crate::search::hash(&format!("{:?}", self.first_recorded_request(endpoint)));
+        let links = crate::data::hash(&format!("{:?}", self.first_recorded_request(endpoint)));
         if self.progress.tried_links.insert(name.clone(), links) == Some(links) {
             return Ok(());
         }

@@ -3,8 +3,8 @@
 use super::request::{Field, Place};
 use super::words::{is_id_key, is_one_of, is_short_number, is_url, noun_of_prefix};
 use super::{Content, Entry, Role};
+use crate::data::child_field;
 use crate::derive::names::{referred_noun, singular};
-use crate::masks::child_field;
 use serde_json::Value;
 use squall_config::programs::{ETAG, LOCATION_POINTER, UrlValue, list_url_values, plain_text};
 use std::collections::BTreeMap;

@@ -1,134 +1,215 @@
-//! Chooses the faults for each step of a request and of its background work.
+//! Chooses the faults for each step of a request and of its background work, and their order.
 
-use super::{Disruption, Fault};
-use crate::background::{DownstreamCall, Transport};
-use crate::experiment::Request;
-use crate::kinds::Schedule;
-use crate::operations::{is_ignored_pair, is_read};
-use crate::planning::{Entry, Planning, Stage, Surveyed};
-use crate::survey::Survey;
-use crate::{Experiment, Point};
+use crate::data::{
+    Disruption, Experiment, Fault, Place, Point, Request, Schedule, Survey, Transport, hash,
+    is_ignored_pair, is_read,
+};
+use crate::kinds::planning::{Planning, Surveyed};
+use crate::kinds::work::{Entry, Pass, SharedResult, Work};
+use serde_json::json;
 use squall_config::programs::{initial_nodes_of, kind_of};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-/// Returns the experiment with a fault, whose reads wait for the programs to recover.
-fn with_fault(single: &Experiment, fault: Fault) -> Experiment {
-    let (schedule, reads_late) = (Schedule::Fault(fault), single.is_revised());
-    Experiment { schedule, reconnects: true, reads_late, ..single.clone() }
+/// The surveys come after the first faults of distributed requests, and before all others.
+const SURVEY_RANK: usize = 2;
+
+/// A fault for one place.
+struct Choice {
+    place: Place,
+    disruption: Disruption,
+    /// Whether the place is from the background survey.
+    settles: bool,
+    /// Orders the faults of a place. Each place gets one fault before any gets a second.
+    round: usize,
 }
 
-/// Returns the faults after the reply, then those between two commits, and then the others.
-fn list_kills_and_resets(survey: &Survey, repeats: bool) -> Vec<Fault> {
-    let replies = survey.nodes.iter().map(|node| Point::Reply { node: node.clone() });
-    let commits = survey.list_early_commits();
-    let others = survey.points.iter().filter(|point| !commits.contains(point));
-    let mut faults = Vec::new();
-    for at in replies.chain(commits.iter().chain(others).cloned()) {
-        let reset = matches!(at, Point::Call(_)).then_some(Disruption::Reset);
-        for disruption in reset.into_iter().chain([Disruption::Kill]) {
-            faults.push(Fault { at: at.clone(), disruption, repeats });
-        }
-    }
-    faults
-}
-
-/// Lists the kills and resets of a request that has been sent alone.
-pub(super) fn list_for_points(planning: &Planning<'_>, surveyed: &Surveyed) -> Vec<Entry> {
-    let (Surveyed { request, survey, .. }, mut entries) = (surveyed, Vec::new());
-    if !survey.has_effect() || is_read(&planning.config, &request.operation) {
-        return entries;
-    }
-    let reads = planning.list_reads(&[surveyed]);
-    let single = planning.new_experiment(vec![request.clone()], Schedule::Survey, reads);
-    let is_idempotent = planning.config.operations[&request.operation].idempotent;
-    let commits = survey.list_early_commits();
-    for repeats in [false].into_iter().chain(is_idempotent.then_some(true)) {
-        for (rank, fault) in list_kills_and_resets(survey, repeats).into_iter().enumerate() {
-            let is_between_commits =
-                fault.disruption == Disruption::Kill && commits.contains(&fault.at);
-            let is_early = (rank <= survey.nodes.len() || is_between_commits)
-                && request.field(&planning.config) <= Some(0);
-            let stage = if is_early { Stage::FirstFaults } else { Stage::MoreFaults };
-            let rank = if is_between_commits { 0 } else { rank };
-            entries.push(Entry::new(stage, rank, with_fault(&single, fault)));
-        }
-    }
-    entries
-}
-
-/// Returns the faults of one call, the most promising first. A request's own calls already have
-/// kills and resets.
-fn list_disruptions(call: &DownstreamCall, is_last: bool, has_replica: bool) -> Vec<Disruption> {
-    let mut all = match call.transport {
-        Transport::Http => vec![Disruption::Refuse, Disruption::Delay],
-        Transport::Grpc => vec![Disruption::ResetBefore, Disruption::Delay],
-        Transport::Other => Vec::new(),
-    };
-    if call.is_background {
-        all.extend([Disruption::KillBefore, Disruption::Reset]);
-    }
-    all.extend((call.transport == Transport::Other).then_some(Disruption::Delay));
-    if call.is_background {
-        all.extend((call.transport != Transport::Grpc).then_some(Disruption::ResetBefore));
-        // A kill after any other call equals one before the next.
-        all.extend(is_last.then_some(Disruption::Kill));
-        all.extend(has_replica.then_some(Disruption::Pause));
-    } else {
-        all.push(Disruption::HangUp);
-        all.extend(has_replica.then_some(Disruption::PauseAndSend));
-    }
-    all
-}
-
-/// Lists the faults at the calls that the background survey of `single` has found.
-pub(crate) fn list_for_calls(
-    planning: &Planning<'_>,
-    single: &Experiment,
-    survey: &Survey,
-) -> Vec<Entry> {
-    let (request, roster) = (&single.requests[0], &planning.roster);
-    let server = planning.config.server_kind(&request.operation);
-    let can_race = !is_ignored_pair(&planning.config, &request.operation, &request.operation);
-    // The survey of the request alone can miss the reads that a slow worker changes.
-    let reads = if survey.calls.iter().any(|call| call.is_background) {
-        planning.list_all_reads()
-    } else {
-        let alone = planning.surveyed.iter().filter(|surveyed| surveyed.request == *request);
-        planning.list_reads(&Vec::from_iter(alone))
-    };
-    let single = planning.new_experiment(vec![request.clone()], Schedule::Background, reads);
-    let (single, mut entries) = (Experiment { settles: true, ..single }, Vec::new());
-    for (distance, call) in survey.calls.iter().rev().enumerate() {
-        let kind = roster.find(&call.caller).map_or("", |node| kind_of(node, roster));
-        let has_replica = initial_nodes_of(kind, roster).count() > 1
-            && (call.is_background || kind == server && can_race);
-        let stage = match (call.is_background, call.transport) {
-            (true, _) | (_, Transport::Http | Transport::Grpc) => Stage::DependencyFaults,
-            (false, Transport::Other) => Stage::MoreDependencyFaults,
+impl Choice {
+    fn pass(&self) -> Pass {
+        let is_common = match self.disruption {
+            Disruption::Kill
+            | Disruption::Reset
+            | Disruption::KillBefore
+            | Disruption::ResetBefore
+            | Disruption::Refuse => true,
+            Disruption::Delay => self.place.transport != Transport::Other,
+            Disruption::HangUp | Disruption::Pause | Disruption::PauseAndSend => false,
         };
-        let disruptions = list_disruptions(call, distance == 0, has_replica);
-        for (index, disruption) in disruptions.into_iter().enumerate() {
-            let fault = Fault { at: call.point.clone(), disruption, repeats: false };
-            let mut experiment = with_fault(&single, fault);
-            if disruption == Disruption::PauseAndSend {
-                let second = Request { client: 1, replica: 1, values: 1, ..request.clone() };
-                experiment.requests.push(second);
+        if is_common && self.place.can_tear { Pass::First } else { Pass::Second }
+    }
+
+    fn to_schedule(&self, repeats: bool) -> Schedule {
+        Schedule::Fault(Fault {
+            at: self.place.point.clone(),
+            disruption: self.disruption,
+            repeats,
+        })
+    }
+}
+
+/// Returns the kills and resets at a request's own steps, and a kill of each node after its reply.
+fn choose_for_steps(survey: &Survey) -> Vec<Choice> {
+    let after_reply = |node: &String| Place {
+        point: Point::Reply { node: node.clone() },
+        key: hash(node),
+        caller: node.clone(),
+        server: node.clone(),
+        transport: Transport::Other,
+        is_background: false,
+        can_tear: true,
+    };
+    let mut choices = Vec::new();
+    for place in survey.places.iter().cloned().chain(survey.nodes.iter().map(after_reply)) {
+        let disruptions: &[_] = match (&place.point, place.transport) {
+            (Point::File { .. } | Point::Reply { .. }, _) => &[Disruption::Kill],
+            (_, Transport::Other) => {
+                &[Disruption::Kill, Disruption::ResetBefore, Disruption::Reset]
             }
-            let rank = if call.transport == Transport::Other { distance + index } else { index };
-            entries.push(Entry::new(stage, rank, experiment));
+            (_, Transport::Http | Transport::Grpc) => &[Disruption::Kill, Disruption::Reset],
+        };
+        for (round, &disruption) in disruptions.iter().enumerate() {
+            choices.push(Choice { place: place.clone(), disruption, settles: false, round });
         }
     }
-    entries
+    choices
+}
+
+/// Returns the further faults at the calls of a background survey, those after the reply first.
+fn choose_for_calls(survey: &Survey, has_replica: &dyn Fn(&Place) -> bool) -> Vec<Choice> {
+    let mut choices = Vec::new();
+    for (index, place) in survey.places.iter().enumerate() {
+        let mut all = Vec::from_iter(place.is_background.then_some(Disruption::KillBefore));
+        match place.transport {
+            Transport::Http => all.push(Disruption::Refuse),
+            Transport::Grpc => all.push(Disruption::ResetBefore),
+            Transport::Other => {}
+        }
+        all.push(Disruption::Delay);
+        if place.is_background {
+            // A kill after any other call equals one before the next.
+            all.extend((index + 1 == survey.places.len()).then_some(Disruption::Kill));
+            all.push(Disruption::Reset);
+            all.extend((place.transport != Transport::Grpc).then_some(Disruption::ResetBefore));
+            all.extend(has_replica(place).then_some(Disruption::Pause));
+        } else {
+            all.push(Disruption::HangUp);
+            all.extend(has_replica(place).then_some(Disruption::PauseAndSend));
+        }
+        for (round, disruption) in all.into_iter().enumerate() {
+            choices.push(Choice { place: place.clone(), disruption, settles: true, round });
+        }
+    }
+    choices.sort_by_key(|choice| !choice.place.is_background);
+    choices
+}
+
+pub(crate) fn plan(planning: &Planning) -> Vec<Work> {
+    let mut work = Vec::new();
+    for name in planning.writes.iter().filter(|name| !is_read(&planning.config, name)) {
+        let mut valid = planning.list_valid(name);
+        valid.sort_by_key(|request| !request.is_typical(&planning.config));
+        work.push(plan_request(planning, Pass::First, valid.clone()));
+        for request in &valid[1..] {
+            let pass =
+                if request.field(&planning.config) <= Some(0) { Pass::Second } else { Pass::Last };
+            work.push(plan_request(planning, pass, vec![request.clone()]));
+        }
+    }
+    work
+}
+
+/// Plans the faults of the first of `requests` that succeeds alone.
+fn plan_request(planning: &Planning, pass: Pass, mut requests: Vec<Request>) -> Work {
+    let (request, priority) = (requests.remove(0), pass.faults(SURVEY_RANK));
+    let mut surveys = planning.list_surveys(priority, std::slice::from_ref(&request));
+    if pass != Pass::Last && !request.swaps && planning.roster.node_count() > 1 {
+        let single =
+            planning.new_experiment(vec![request.clone()], Schedule::Background, Vec::new());
+        surveys.push(Entry::new(priority, Experiment { settles: true, ..single }));
+    }
+    Work::after(surveys, move |planning| match planning.surveyed(&request) {
+        Some(surveyed) if surveyed.request.succeeds => plan_surveyed(planning, pass, &surveyed),
+        _ if requests.is_empty() => Vec::new(),
+        _ => vec![plan_request(planning, pass, requests)],
+    })
+}
+
+/// Returns all faults of a request, in the order in which they run.
+fn choose(planning: &Planning, Surveyed { request, survey, .. }: &Surveyed<'_>) -> Vec<Choice> {
+    let Planning { config, roster, .. } = planning;
+    let can_race = !is_ignored_pair(config, &request.operation, &request.operation);
+    let has_replica = |place: &Place| {
+        let kind = roster.find(&place.caller).map_or("", |node| kind_of(node, roster));
+        initial_nodes_of(kind, roster).count() > 1
+            && (place.is_background || kind == config.server_kind(&request.operation) && can_race)
+    };
+    let background = planning.find_survey(request, &Schedule::Background);
+    let mut choices = background.map_or(Vec::new(), |calls| choose_for_calls(calls, &has_replica));
+    if survey.has_effect() {
+        choices.extend(choose_for_steps(survey));
+    }
+    choices.sort_by_key(|choice| (choice.pass(), !choice.place.can_tear, choice.round));
+    choices
+}
+
+fn plan_surveyed(planning: &Planning, earliest: Pass, surveyed: &Surveyed<'_>) -> Vec<Work> {
+    let (request, choices) = (&surveyed.request, choose(planning, surveyed));
+    let has_background = choices.iter().any(|choice| choice.place.is_background);
+    let tearing = surveyed.survey.places.iter().filter(|place| place.can_tear);
+    let is_distributed =
+        has_background || BTreeSet::from_iter(tearing.map(|place| &place.server)).len() > 1;
+    let to_base = |requests, settles| {
+        // The survey of the request alone can miss the reads that a slow worker changes.
+        let reads = if settles && has_background {
+            planning.observers.clone()
+        } else {
+            planning.list_reads(&[surveyed])
+        };
+        let experiment = planning.new_experiment(requests, Schedule::Survey, reads);
+        Arc::new(Experiment { has_fault: true, settles, ..experiment })
+    };
+    let second = Request { client: 1, replica: 1, values: 1, ..request.clone() };
+    let with_second = to_base(vec![request.clone(), second], true);
+    let [immediate, settled] = [false, true].map(|settles| to_base(vec![request.clone()], settles));
+    let is_idempotent = planning.config.operations[&request.operation].idempotent;
+    let (mut counts, mut work) = (BTreeMap::<Pass, usize>::new(), Vec::new());
+    for choice @ Choice { place, disruption, settles, .. } in &choices {
+        let base = match disruption {
+            Disruption::PauseAndSend => &with_second,
+            _ if *settles => &settled,
+            _ => &immediate,
+        };
+        let pass = choice.pass().max(earliest);
+        let fault = hash(&json!([disruption, place.caller, place.server]).to_string());
+        for repeats in [false].into_iter().chain((is_idempotent && !settles).then_some(true)) {
+            // Each request gets one fault before any gets a second, and distributed ones go first.
+            let count = counts.entry(pass).or_default();
+            *count += 1;
+            let priority = pass.faults(2 * *count - usize::from(is_distributed));
+            work.push(Work::Run(Entry {
+                key: Some(place.key),
+                shared_result: Some(SharedResult::Crash(fault)),
+                ..Entry::with_schedule(priority, choice.to_schedule(repeats), base)
+            }));
+        }
+    }
+    work
 }
 
 /// Lists the experiments that have the fault of a failed one at any other point.
-pub(super) fn list_variants(own: &Fault, failed: &Experiment, survey: &Survey) -> Vec<Experiment> {
-    let faults = if failed.settles {
-        let is_own =
-            |call: &&DownstreamCall| list_disruptions(call, true, true).contains(&own.disruption);
-        let calls = survey.calls.iter().filter(is_own);
-        calls.map(|call| Fault { at: call.point.clone(), ..own.clone() }).collect()
-    } else {
-        list_kills_and_resets(survey, own.repeats)
+pub(super) fn list_variants(
+    fault: &Fault,
+    failed: &Experiment,
+    survey: &Survey,
+) -> Vec<Experiment> {
+    let mut choices =
+        if failed.settles { choose_for_calls(survey, &|_| true) } else { choose_for_steps(survey) };
+    // After an edit, a related fault can leave the same state.
+    let family = |disruption| match disruption {
+        Disruption::KillBefore => Disruption::Kill,
+        Disruption::Reset if !failed.settles => Disruption::Kill,
+        other => other,
     };
-    faults.into_iter().map(|fault| failed.with_schedule(Schedule::Fault(fault))).collect()
+    choices.retain(|choice| family(choice.disruption) == family(fault.disruption));
+    choices.iter().map(|choice| failed.with_schedule(choice.to_schedule(fault.repeats))).collect()
 }

@@ -1,22 +1,19 @@
 //! Disturbs a request, or the background work that it causes, with one fault at one point.
 
-mod listing;
-mod rules;
+pub(crate) mod background;
+pub(crate) mod listing;
+pub(crate) mod lost_setup;
+pub(crate) mod rules;
 
-pub(crate) use listing::list_for_calls;
-
-use super::{Kind, Name, Order, Schedule};
-use crate::background;
-use crate::differences::shorten;
-use crate::judge::{Judge, Nearest};
-use crate::planning::{Entry, Planning, Surveyed};
-use crate::references::Variation;
-use crate::script::{HOLD, Performance, ScriptCaller};
-use crate::survey::Survey;
-use crate::{
-    Action, Call, Class, Experiment, Point, Reason, Reply, Trial, Verdict, Watch, pairing,
+use super::Kind;
+use crate::compare::judge::{Allowed, Judge, Nearest};
+use crate::data::{
+    Call, Class, Disruption, Experiment, Fault, Order, Point, Reason, Reply, Schedule, Survey,
+    Trial, Variation, Verdict, shorten,
 };
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use crate::run::script::{HOLD, ScriptCaller};
+use crate::run::system::{Action, Watch};
+use crate::run::watching::Performance;
 use squall_engine::subject::PlanError;
 use squall_engine::units::Span;
 
@@ -24,56 +21,6 @@ use squall_engine::units::Span;
 const DELAY_MAX: Span = Span::secs(15);
 /// The length of a pause. It exceeds ordinary leases.
 pub(crate) const PAUSE: Span = Span::secs(65);
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Fault {
-    at: Point,
-    #[serde(rename = "cuts", serialize_with = "store", deserialize_with = "load")]
-    disruption: Disruption,
-    /// Whether the request is sent again after the fault, because it is `idempotent`.
-    repeats: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum Disruption {
-    /// The node that has reached the point is killed.
-    Kill,
-    /// The connections to the server of the call at the point are reset.
-    Reset,
-    /// The call is not delivered, and its node is killed.
-    KillBefore,
-    /// The call is not delivered, and its connection is reset. gRPC reports `UNAVAILABLE` for that.
-    ResetBefore,
-    /// The call is not delivered, and gets the HTTP status 503.
-    Refuse,
-    /// The call takes effect, but its response is withheld until the caller stops waiting.
-    Delay,
-    /// The request's client closes its connection.
-    HangUp,
-    /// The node is paused before the call, while another replica continues.
-    Pause,
-    /// The same, and the other replica gets a second request.
-    PauseAndSend,
-}
-
-/// Stores a kill as `false` and a reset as `true`, as release 0.1.5 does.
-fn store<S: Serializer>(disruption: &Disruption, serializer: S) -> Result<S::Ok, S::Error> {
-    match disruption {
-        Disruption::Kill => false.serialize(serializer),
-        Disruption::Reset => true.serialize(serializer),
-        _ => disruption.serialize(serializer),
-    }
-}
-
-fn load<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Disruption, D::Error> {
-    match serde_json::Value::deserialize(deserializer)? {
-        serde_json::Value::Bool(false) => Ok(Disruption::Kill),
-        serde_json::Value::Bool(true) => Ok(Disruption::Reset),
-        name => Disruption::deserialize(name).map_err(serde::de::Error::custom),
-    }
-}
 
 impl Disruption {
     /// Returns true if the server never gets the call.
@@ -126,30 +73,12 @@ impl Fault {
 }
 
 impl Kind for Fault {
-    fn name() -> Name {
-        Name { key: "faults", noun: "fault" }
-    }
-
-    fn list_for_request(planning: &Planning<'_>, surveyed: &Surveyed) -> Vec<Entry> {
-        let mut entries = listing::list_for_points(planning, surveyed);
-        entries.extend(background::list_survey(planning, surveyed));
-        entries
-    }
-
-    fn request_count(&self) -> u32 {
-        if self.disruption == Disruption::PauseAndSend { 2 } else { 1 }
-    }
-
-    fn point(&self) -> Option<&Point> {
-        Some(&self.at)
-    }
-
     fn perform(&self, caller: &mut ScriptCaller<'_>, calls: &[Call]) -> Performance {
         let watch = Watch {
             point: Some(self.at.clone()),
             holds: self.disruption.holds_call(),
             holds_response: self.disruption == Disruption::Delay,
-            follows: caller.is_revised,
+            follows: true,
             ..Watch::default()
         };
         let reached = caller.send_until(&calls[0], watch);
@@ -171,22 +100,33 @@ impl Kind for Fault {
         Performance { replies, reached, steps }
     }
 
-    fn allowed_orders(&self, clients: Order, trial: &Trial) -> Vec<Order> {
-        let is_pair = clients.len() == 2;
-        trial.keep_possible(if is_pair {
-            pairing::list_orders()
+    fn allowed(&self, clients: Order, trial: &Trial) -> Allowed {
+        let mut allowed = if clients.len() == 2 {
+            Allowed::either_order(trial)
         } else {
-            vec![Vec::new(), clients]
-        })
+            Allowed::new(vec![Vec::new(), clients], trial)
+        };
+        if let (Disruption::Kill | Disruption::KillBefore, Some(node)) =
+            (self.disruption, &trial.reached)
+        {
+            allowed.variation = Variation::Restarted(node.clone());
+        }
+        allowed
     }
 
-    fn variation(&self, trial: &Trial) -> Variation {
-        match (self.disruption, &trial.reached) {
-            (Disruption::Kill | Disruption::KillBefore, Some(node)) => {
-                Variation::Restarted(node.clone())
-            }
-            _ => Variation::Paused,
+    fn find_nearest(
+        &self,
+        judge: &mut Judge<'_>,
+        allowed: &Allowed,
+        trial: &Trial,
+    ) -> Result<Option<Nearest>, PlanError> {
+        let nearest = judge.find_nearest(allowed, trial)?;
+        if nearest.as_ref().is_none_or(|nearest| nearest.differences.is_empty()) {
+            return Ok(nearest);
         }
+        // The run without a request has the ids of what the request deletes.
+        judge.learn(&[], &Variation::Twice)?;
+        judge.find_nearest(allowed, trial)
     }
 
     fn classify(

@@ -1,14 +1,12 @@
 //! Decides what the result of a fault means. The guide has these rules as a table, in this order.
 
-use super::{Disruption, Fault};
-use crate::differences::{Change, Difference, compare};
-use crate::judge::{Judge, Nearest};
-use crate::kinds::Kind;
-use crate::references::Variation;
-use crate::resource::{self, Resource};
-use crate::trial::ACCEPTED;
-use crate::verdict::describe_replies;
-use crate::{Point, Reason, Trial, Verdict, background, lost_setup, recovery};
+use super::{background, lost_setup};
+use crate::compare::differences::{Change, Difference, compare};
+use crate::compare::judge::{Judge, Nearest};
+use crate::compare::resource::{self, Resource};
+use crate::data::{ACCEPTED, Disruption, Fault, Point, Reason, Trial, Variation, Verdict};
+use crate::explain::wording::describe_replies;
+use crate::kinds::{Kind, recovery};
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::PlanError;
 
@@ -44,7 +42,12 @@ impl Case<'_> {
     }
 
     fn select(&self, is_selected: impl Fn(&Difference) -> bool) -> Vec<Difference> {
-        self.nearest.differences.iter().filter(|own| is_selected(own)).cloned().collect()
+        self.nearest
+            .differences
+            .iter()
+            .filter(|difference| is_selected(difference))
+            .cloned()
+            .collect()
     }
 
     /// Returns how another sequential run differs from the nearest one.
@@ -61,28 +64,28 @@ impl Case<'_> {
     fn select_changed(&self, mut relevant: Vec<Difference>) -> Result<Vec<Difference>, PlanError> {
         let changed = self.judge.list_changed(&self.nearest.reference)?;
         relevant.retain(|difference| changed.contains(difference.operation()));
-        Ok(self.select(|own| relevant.iter().any(|other| own.overlaps(&other.field))))
+        Ok(self.select(|difference| relevant.iter().any(|other| difference.overlaps(&other.field))))
     }
 
     /// Returns the differences in the resource that the request has addressed or created.
-    fn list_own(&self) -> Result<Vec<Difference>, PlanError> {
+    fn list_in_resource(&self) -> Result<Vec<Difference>, PlanError> {
         let Judge { config, masks, experiment, .. } = self.judge;
         let operation = &experiment.requests[0].operation;
-        let [own, expected] = [self.trial, &self.nearest.reference].map(|run| {
+        let [actual, expected] = [self.trial, &self.nearest.reference].map(|run| {
             let resource = Resource { operation, write: &run.replies[&0], labels: &run.addressed };
             resource::select(config, masks, &resource, run)
         });
-        self.select_changed(compare(masks, &own, &expected))
+        self.select_changed(compare(masks, &actual, &expected))
     }
 
     /// Returns the differences in the values of data that exists only because of the request.
     fn list_caused(&self) -> Result<Vec<Difference>, PlanError> {
         let without = self.judge.reference(&[], &Variation::Plain)?.unwrap_or_default();
-        let [own, without] =
+        let [actual, without] =
             [self.trial, &without].map(|run| self.judge.masks.count_occurrences(&run.state));
         Ok(self.select(|difference| {
             let field = &difference.field;
-            difference.change == Change::Value && own.get(field) > without.get(field)
+            difference.change == Change::Value && actual.get(field) > without.get(field)
         }))
     }
 
@@ -102,28 +105,30 @@ impl Case<'_> {
         if !self.is_acknowledged() {
             return Ok(None);
         }
-        let (mut own, initial) = (self.list_own()?, self.compare_with(&[], &Variation::Plain)?);
+        let (mut found, initial) =
+            (self.list_in_resource()?, self.compare_with(&[], &Variation::Plain)?);
         let is_lost = |difference: &Difference| difference.change != Change::Value;
-        let is_untouched = own.iter().all(|difference| difference.is_among(&initial));
+        let is_untouched = found.iter().all(|difference| difference.is_among(&initial));
         let at_reply = self.compare_with(&[0], &Variation::Unfinished(None))?;
         // What only background work would have changed is stuck, and not lost.
-        let was_written = self.is_accepted() || !own.iter().all(|own| own.is_among(&at_reply));
-        if own.iter().any(is_lost) || !own.is_empty() && is_untouched && was_written {
-            own.sort_by_key(|difference| !is_lost(difference));
-            return Ok(if self.is_accepted() { None } else { Some((WRITE_LOST, own)) });
+        let was_written =
+            self.is_accepted() || !found.iter().all(|difference| difference.is_among(&at_reply));
+        if found.iter().any(is_lost) || !found.is_empty() && is_untouched && was_written {
+            found.sort_by_key(|difference| !is_lost(difference));
+            return Ok(if self.is_accepted() { None } else { Some((WRITE_LOST, found)) });
         }
-        own.extend(
+        found.extend(
             self.list_caused()?
                 .into_iter()
-                .filter(|other| !other.is_among(&own))
+                .filter(|other| !other.is_among(&found))
                 .collect::<Vec<_>>(),
         );
-        if own.is_empty() {
+        if found.is_empty() {
             return Ok(None);
         }
         let passing = [initial, self.list_passing()?].concat();
-        let is_stuck = own.iter().all(|difference| difference.is_among(&passing));
-        Ok(is_stuck.then_some((STUCK, own)))
+        let is_stuck = found.iter().all(|difference| difference.is_among(&passing));
+        Ok(is_stuck.then_some((STUCK, found)))
     }
 
     fn find_lost_setup(&self) -> Result<Finding, PlanError> {
@@ -142,32 +147,38 @@ impl Case<'_> {
         let [once, twice] =
             [&[0][..], &[0, 0]].map(|order| self.judge.reference(order, &Variation::Plain));
         let Some((once, twice)) = once?.zip(twice?) else { return Ok(false) };
-        let [own, doubled] =
+        let [actual, doubled] =
             [self.trial, &twice].map(|run| compare(&self.judge.masks, &run.state, &once.state));
         // A trial without the request's effect also differs, for example in a flag that toggles.
         let initial = self.judge.reference(&[], &Variation::Plain)?.unwrap_or_default();
         let initial = compare(&self.judge.masks, &initial.state, &once.state);
-        Ok(own.iter().all(|difference| difference.is_among(&doubled))
-            && own.iter().any(|difference| !difference.is_among(&initial)))
+        Ok(actual.iter().all(|difference| difference.is_among(&doubled))
+            && actual.iter().any(|difference| !difference.is_among(&initial)))
     }
 
-    /// Applies the rules of release 0.1.5.
-    fn apply_released_rules(&self) -> Result<Finding, PlanError> {
-        if !self.is_acknowledged() || self.is_accepted() {
+    /// Returns the differences in the resource of an acknowledged request, after a kill or a reset
+    /// that follows one of its own steps. Baselines know any such failure as `write-lost`.
+    fn find_wrong_resource(&self) -> Result<Finding, PlanError> {
+        let is_plain_fault = matches!(self.fault.disruption, Disruption::Kill | Disruption::Reset)
+            && !self.judge.experiment.settles
+            && !self.fault.repeats;
+        if !is_plain_fault || !self.is_acknowledged() || self.is_accepted() {
             return Ok(None);
         }
-        Ok(to_finding(WRITE_LOST, self.list_own()?))
+        Ok(to_finding(WRITE_LOST, self.list_in_resource()?))
     }
 
     fn apply_rules(&self) -> Result<Finding, PlanError> {
         if self.fault.repeats && self.is_acknowledged() {
             let changed = self.select_changed(self.nearest.differences.clone())?;
-            if !changed.is_empty() || !self.judge.experiment.is_revised() {
+            if !changed.is_empty() {
                 return Ok(to_finding(NOT_IDEMPOTENT, changed));
             }
         }
-        if !self.judge.experiment.is_revised() {
-            return self.apply_released_rules();
+        if self.judge.experiment.has_field_as_cause()
+            && let Some(finding) = self.find_wrong_resource()?
+        {
+            return Ok(Some(finding));
         }
         if let Some(finding) = self.find_lost_or_stuck()? {
             return Ok(Some(finding));
@@ -179,20 +190,15 @@ impl Case<'_> {
             return Ok(Some((APPLIED_TWICE, self.nearest.differences.clone())));
         }
         // Without background work, the acknowledged state is final, so any other value is a loss.
-        if self.has_released_code()?
+        if let Some(finding) = self.find_wrong_resource()?
             && self.compare_with(&[0], &Variation::Unfinished(None))?.is_empty()
         {
-            return self.apply_released_rules();
+            return Ok(Some(finding));
         }
-        Ok(to_finding(recovery::STILL_FAILS, self.select(|own| own.change == Change::Error)))
-    }
-
-    /// Returns true if release 0.1.5 has this experiment, and reports it as `write-lost`. Baselines
-    /// know the failure by that code.
-    fn has_released_code(&self) -> Result<bool, PlanError> {
-        Ok(!self.judge.experiment.settles
-            && !self.fault.repeats
-            && self.apply_released_rules()?.is_some())
+        Ok(to_finding(
+            recovery::STILL_FAILS,
+            self.select(|difference| difference.change == Change::Error),
+        ))
     }
 }
 
@@ -207,11 +213,11 @@ pub(super) fn classify(
     }
     let case = Case { fault, judge, trial, nearest };
     let Some((rule, differences)) = case.apply_rules()? else { return Ok(OTHER) };
-    let reason = if case.has_released_code()? { WRITE_LOST } else { rule };
+    let reason = if case.find_wrong_resource()?.is_some() { WRITE_LOST } else { rule };
     nearest.differences = differences;
     if rule == APPLIED_TWICE {
         nearest.remark = Some("Sending A twice has this result.".to_string());
-    } else if rule != NOT_IDEMPOTENT && judge.experiment.is_revised() {
+    } else if rule != NOT_IDEMPOTENT {
         let delay = recovery::wait_for_reads(judge, nearest)?;
         nearest.remark = Some(delay.describe());
         return Ok(delay.to_reason(reason));
@@ -228,7 +234,7 @@ pub(super) fn review(
     verdict: &mut Verdict,
 ) -> Result<(), PlanError> {
     let is_decided = verdict.failure.as_ref().is_some_and(|failure| failure.reason != OTHER);
-    if !judge.experiment.is_revised() || trial.reached.is_none() || is_decided {
+    if trial.reached.is_none() || is_decided {
         return Ok(());
     }
     let context = |problem: String| {
@@ -236,12 +242,12 @@ pub(super) fn review(
         format!("{}, and {problem}. {cause}", describe_replies(trial))
     };
     let mut references = Vec::new();
-    for order in fault.allowed_orders(judge.experiment.clients(), trial) {
+    for order in fault.allowed(judge.experiment.clients(), trial).orders {
         references.push(recovery::find_later_reply(judge, &order)?);
     }
     if let Some(later) = trial.later.first()
         && later.has_failed()
-        && references.iter().all(|reply| reply.as_ref().is_some_and(|own| own.is_success()))
+        && references.iter().all(|reply| reply.as_ref().is_some_and(|reply| reply.is_success()))
     {
         let sentence = context(later.describe_failure());
         return recovery::report_request(judge, 0, later, sentence, verdict);

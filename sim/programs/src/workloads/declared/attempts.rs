@@ -167,15 +167,20 @@ impl DeclaredWorkload {
     /// Returns a call's request line. The values of the session are credentials, so only their
     /// names are shown.
     pub(crate) fn describe_request(&self, record: &Record) -> String {
-        let (name, args) = (&record.call.name, record.args());
-        let line = expand(self.declarations[name].line(), &mut |name| {
-            args.get(name).map_or(format!("{{{name}}}"), super::escape_url)
-        });
+        let (name, line) = (&record.call.name, self.fill_request_line(record));
         match &*line {
             _ if self.is_step(name) => name.clone(),
             "" => preview::shorten(&record.call.to_string()),
             _ => line,
         }
+    }
+
+    /// Returns the method and the target of an HTTP call, or an empty text for another call.
+    pub(crate) fn fill_request_line(&self, record: &Record) -> String {
+        let args = record.args();
+        expand(self.declarations[&record.call.name].line(), &mut |name| {
+            args.get(name).map_or(format!("{{{name}}}"), super::escape_url)
+        })
     }
 
     /// Describes the latest call of each client, if it has had no response.

@@ -90,8 +90,10 @@ fn remove_session_cookies(headers: &mut Vec<(String, String)>, session: &Session
 pub(crate) struct Codec {
     pub(crate) session: Option<Session>,
     pub(crate) protos: Protos,
-    /// See [`crate::base::Rules::is_revised`].
-    pub(super) is_revised: bool,
+    /// See [`crate::base::Rules::encodes_strictly`].
+    pub(super) encodes_strictly: bool,
+    /// See [`crate::base::Rules::has_browser_sessions`].
+    pub(super) has_browser_sessions: bool,
     /// See [`crate::base::Rules::reads_pages`].
     pub(super) reads_pages: bool,
 }
@@ -101,7 +103,8 @@ impl Codec {
         Ok(Codec {
             session: config.session.clone(),
             protos: Protos::load(&config.proto_entries(directory), directory)?,
-            is_revised: true,
+            encodes_strictly: true,
+            has_browser_sessions: true,
             reads_pages: true,
         })
     }
@@ -110,7 +113,7 @@ impl Codec {
         let own = invocation.declaration.headers.iter();
         let mut headers =
             Vec::from_iter(own.map(|(name, it)| (name.clone(), invocation.fill(it, plain_text))));
-        if self.is_revised
+        if self.has_browser_sessions
             && invocation.declaration.derived
             && let Some(session) = invocation.session
         {
@@ -139,7 +142,7 @@ impl Codec {
         }
         let mut line = invocation.fill(invocation.declaration.line(), escape_url);
         // Parameter styles have these delimiters, which strict servers accept only when encoded.
-        if self.is_revised && invocation.declaration.derived {
+        if self.encodes_strictly && invocation.declaration.derived {
             line = line.replace('[', "%5B").replace(']', "%5D").replace('|', "%7C");
         }
         let (method, target) = line.split_once(' ').unwrap_or_default();
@@ -156,7 +159,7 @@ impl Codec {
         let template = if hop.is_see_other { None } else { declaration.body.as_deref() };
         let content_type = header("content-type").unwrap_or(JSON);
         let body = match template {
-            Some(template) if self.is_revised => invocation.fill_body(template, content_type),
+            Some(template) if self.encodes_strictly => invocation.fill_body(template, content_type),
             Some(template) => invocation.fill(template, escape_for(content_type)).into_bytes(),
             None => Vec::new(),
         };

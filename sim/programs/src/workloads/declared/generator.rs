@@ -223,7 +223,8 @@ impl DeclaredWorkload {
                     // Different hand-written patterns may be related, so they share a number.
                     let is_rival = |other: &&String| declaration.derived || *other == pattern;
                     let rivals = patterns.iter().filter(is_rival).count() as u64;
-                    let offset = if self.rules.is_revised() { rivals * UNIQUE_STEP } else { 0 };
+                    let offset =
+                        if self.rules.sends_distinct_texts() { rivals * UNIQUE_STEP } else { 0 };
                     patterns.push(pattern.clone());
                     fill_text(pattern, id + offset).into()
                 }

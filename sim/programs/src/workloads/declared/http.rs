@@ -15,7 +15,7 @@ impl DeclaredWorkload {
         let (journal, status) = (&mut *self.journal.borrow_mut(), response.status);
         let (record, name) = (journal.record_of(request), &call_of(request).name);
         let (declaration, session) = (&self.declarations[name], record.session);
-        let location = if self.rules.is_revised() {
+        let location = if self.rules.encodes_strictly() {
             response.location_id()
         } else {
             response.encoded_location_id()
@@ -25,8 +25,7 @@ impl DeclaredWorkload {
         record.etag = response.etag();
         record.retry_after = response.retry_after();
         // A try of recovery waits for its resource, which may not have appeared yet.
-        let may_appear =
-            self.rules.is_revised() && record.call.is_final() && !self.is_scripted.get();
+        let may_appear = record.call.is_final() && !self.is_scripted.get();
         if (matches!(status, 404 | 410) && !may_appear
             || declaration.line().starts_with("DELETE ") && declaration.accepts(status))
             && let Some(&target) = record.targets.first()

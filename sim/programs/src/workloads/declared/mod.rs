@@ -101,7 +101,8 @@ impl DeclaredWorkload {
         Some(DeclaredWorkload {
             login_values: RefCell::new(sessions::list_secrets(codec.session.as_ref())),
             codec: Codec {
-                is_revised: rules.is_revised(),
+                encodes_strictly: rules.encodes_strictly(),
+                has_browser_sessions: rules.has_browser_sessions(),
                 reads_pages: rules.reads_pages(),
                 ..codec
             },

@@ -85,7 +85,7 @@ impl DeclaredWorkload {
     /// Returns true for one of the engine's final reads that must be repeated after a rate limit.
     pub(super) fn is_postponed(&self, read: &Record) -> bool {
         let is_plain = read.call.reads_back.is_some() && read.call.session.is_none();
-        is_plain && read.is_rate_limited() && self.rules.is_revised() && self.has_tries
+        is_plain && read.is_rate_limited() && self.has_tries
     }
 
     /// Returns `None` unless an operation is derived or has `read_back`.
@@ -244,7 +244,7 @@ impl DeclaredWorkload {
     ) -> Span {
         let journal = self.journal.borrow();
         let call = history.operations.last().and_then(|entry| entry.operation.call());
-        let read = call.and_then(|call| journal.find(call.id)).filter(|_| self.rules.is_revised());
+        let read = call.and_then(|call| journal.find(call.id));
         if let Some(read) = read.filter(|read| read.is_rate_limited()) {
             let pause = state.backoff.next_pause(read, now);
             if pause.is_none() {
@@ -358,7 +358,7 @@ impl DeclaredWorkload {
         fields.iter().find_map(|field| {
             let expected = invocation.fill(&declaration.expect[field], plain_text);
             // Nothing in a description says that a list keeps its order.
-            let found = if declaration.derived && self.rules.is_revised() {
+            let found = if declaration.derived {
                 select_in_any_item(&result.value, field)
             } else {
                 Vec::from_iter(result.value.pointer(field))

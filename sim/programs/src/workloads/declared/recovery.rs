@@ -141,7 +141,7 @@ impl DeclaredWorkload {
         history: &WorkloadHistory,
         cx: TryContext,
     ) -> Option<(Time, Call)> {
-        if schedule.began.is_none() || !self.rules.is_revised() {
+        if schedule.began.is_none() {
             return None;
         }
         let call = history.operations.last()?.operation.call()?;
@@ -198,8 +198,7 @@ impl DeclaredWorkload {
                 recent.filter(|index| self.error_of(history, *index).is_some()).peekable();
             if failed.peek().is_some() {
                 // A whole round under a rate limit could take hours.
-                let is_limited = self.rules.is_revised()
-                    && failed.all(|index| self.was_rate_limited(history, index));
+                let is_limited = failed.all(|index| self.was_rate_limited(history, index));
                 rounds.push_back((name.clone(), Stage::First(if is_limited { 1 } else { TRIES })));
             }
         }

@@ -28,7 +28,7 @@ impl DeclaredWorkload {
         let used = arguments.filter_map(Argument::source).filter(|it| it.0 == name).map(|it| it.1);
         let writers = self.declarations.values().filter(|it| it.read_back.as_deref() == Some(name));
         let expected = writers.flat_map(|writer| {
-            let is_unordered = writer.derived && self.rules.is_revised();
+            let is_unordered = writer.derived;
             let pointers = writer.expect.keys().map(String::as_str);
             pointers.map(move |pointer| (pointer, is_unordered))
         });

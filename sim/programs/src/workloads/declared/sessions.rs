@@ -135,13 +135,14 @@ impl DeclaredWorkload {
     /// login, since a service may bind its sessions to an address.
     pub(crate) fn shares_address(&self) -> bool {
         let session = self.codec.session.as_ref().filter(|it| !it.login.is_empty());
-        self.rules.is_revised() && session.is_some_and(|it| it.shared || self.is_scripted.get())
+        self.rules.has_browser_sessions()
+            && session.is_some_and(|it| it.shared || self.is_scripted.get())
     }
 
     pub(super) fn session(&self, number: u32) -> RefMut<'_, SessionState> {
         RefMut::map(self.sessions.borrow_mut(), |all| {
             all.entry(number).or_insert_with(|| SessionState {
-                cookies: CookieJar::new(!self.rules.is_revised()),
+                cookies: CookieJar::new(!self.rules.has_browser_sessions()),
                 ..SessionState::new(number.into(), self.codec.session.as_ref())
             })
         })

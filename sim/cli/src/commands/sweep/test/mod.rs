@@ -88,7 +88,7 @@ pub(crate) fn test(
     if test.result_without_runs().has_only_failing_writes() {
         return super::report_without_runs(&options, &settings, shard, &test, console);
     }
-    let turn = time_limit / TURNS * settings.jobs as u32;
+    let turn = time_limit;
     let (variants, dispatcher) = test.prepare(planner, shard, turn, console)?;
     settings.time_limit = Some(deadline.saturating_sub((console.clock)()));
     let prepared =

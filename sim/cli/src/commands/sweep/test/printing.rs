@@ -8,10 +8,33 @@ use crate::ops::test_result::{TestResult, warning_file};
 use crate::output::formatting::{format_count, format_number, shell_quote_path};
 use crate::output::table::{format_paragraph, format_row};
 use crate::output::verdict::format_warning_hint;
+use squall_experiments::{Count, CoveredPass};
 use squall_explore::sweep::Summary;
 
 /// How many masked fields the report names.
 const MASKED_MAX: usize = 12;
+
+/// `is_planned` is false if other passes can still add to this one.
+fn format_pass(
+    label: &str,
+    pass: CoveredPass,
+    is_planned: bool,
+    paint: OutputStyle,
+) -> Vec<String> {
+    if pass.runs.done == 0 {
+        return Vec::new();
+    }
+    let format = |count: Count, noun| {
+        format!("{} of {}", format_number(count.done), format_count(count.planned, noun))
+    };
+    let is_complete = is_planned && pass.runs.done == pass.runs.planned;
+    let parts = [
+        if is_complete { "complete" } else { "incomplete" }.to_string(),
+        format!("{} of operations", format(pass.pairs, "pair")),
+        format!("{} for a fault", format(pass.places, "place")),
+    ];
+    format_row(label, &parts, paint)
+}
 
 impl TestResult {
     pub(in crate::commands::sweep) fn format_headline(
@@ -60,6 +83,13 @@ impl TestResult {
     ) -> Vec<String> {
         let mut lines = self.format_warnings(summary, out, paint);
         lines.push(String::new());
+        lines.extend(format_pass("first pass", self.coverage.first_pass, true, paint));
+        lines.extend(format_pass(
+            "later",
+            self.coverage.later_passes,
+            self.coverage.is_surveyed,
+            paint,
+        ));
         let mut tried = Vec::new();
         for (kind, count) in &self.coverage.experiments {
             let (done, planned) = (format_number(count.done), format_number(count.planned));

@@ -32,7 +32,16 @@ fn notice(severity: Severity, message: &str) -> Notice {
     Notice { severity, code: None, message: message.to_string() }
 }
 
+fn describe_unconfirmed(Finding { signature, sentence, .. }: &Finding) -> Notice {
+    let advice = "The next test begins with the wait for that; raise --for if it does not end";
+    notice(Severity::Undecided, &format!("unconfirmed {signature}: {sentence} {advice}"))
+}
+
 impl TestResult {
+    fn list_unconfirmed(&self) -> impl Iterator<Item = &Finding> {
+        self.unconfirmed.iter().filter(|violation| !violation.known)
+    }
+
     fn list_writes(&self) -> impl Iterator<Item = (&String, &CoveredOperation)> {
         self.coverage.operations.iter().filter(|(_, operation)| operation.writes)
     }
@@ -192,7 +201,11 @@ impl TestResult {
             count => format_count(count, "failure"),
         }];
         let warnings = self.warnings.iter().filter(|warning| !warning.known).count();
-        for (count, noun) in [(undecided.len(), "undecided group"), (warnings, "warning")] {
+        for (count, noun) in [
+            (self.list_unconfirmed().count(), "unconfirmed violation"),
+            (undecided.len(), "undecided group"),
+            (warnings, "warning"),
+        ] {
             parts.extend((count > 0).then(|| format_count(count as u64, noun)));
         }
         parts.join(" and ")
@@ -203,7 +216,7 @@ impl TestResult {
         let new_groups = summary.groups.iter().filter(|group| group.is_new_failure());
         let mut exit =
             new_groups.fold(Exit::Fine, |exit, group| exit.max_severity(group.judgement.into()));
-        let mut notices = Vec::new();
+        let mut notices = Vec::from_iter(self.list_unconfirmed().map(describe_unconfirmed));
         if summary.groups.is_empty() {
             notices.extend(self.find_emptiness(summary));
         }
@@ -239,6 +252,7 @@ impl TestResult {
                 None => self.warnings.push(warning.clone()),
             }
         }
+        self.unconfirmed.extend_from_slice(&other.unconfirmed);
         self.lines.extend(other.lines.clone());
         self.notes.extend(other.notes.iter().cloned());
         for (field, operations) in &other.failed {

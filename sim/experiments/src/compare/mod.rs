@@ -1,0 +1,10 @@
+//! Compares a trial with its references.
+
+pub(crate) mod differences;
+pub(crate) mod judge;
+pub(crate) mod masks;
+pub(crate) mod polls;
+pub(crate) mod recorded_failure;
+pub(crate) mod resource;
+pub(crate) mod rows;
+pub(crate) mod vacuity;

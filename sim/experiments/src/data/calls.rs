@@ -1,0 +1,104 @@
+//! The calls that a script sends, and the steps that they cause.
+
+use super::{Point, Reply, traffic};
+use serde_json::{Map, Value};
+use squall_config::programs::{Config, Declaration};
+
+/// The session of a call that sends no credentials. Other sessions are numbered from 1.
+pub const NO_SESSION: u32 = 0;
+
+const WRITES: [&str; 4] = ["INSERT", "UPDATE", "DELETE", "REPLACE"];
+/// The responses to a statement that has changed no row.
+const NO_ROWS: [&str; 4] = ["UPDATE 0", "DELETE 0", "INSERT 0 0", "OK 0"];
+
+#[derive(Clone, Debug, Default)]
+pub struct Call {
+    pub operation: String,
+    /// The request, if `config.operations` lacks it. Only the API trial makes such calls.
+    pub declaration: Option<Box<Declaration>>,
+    /// Whether this call comes from [`crate::Client::next_login_step`].
+    pub is_login_step: bool,
+    pub client: u32,
+    pub session: u32,
+    pub replica: usize,
+    pub args: Map<String, Value>,
+    pub body: Option<String>,
+    /// The key and the value, if the operation has a `model`.
+    pub key: u32,
+    pub number: u64,
+    /// The indices of the [`CallRecord`]s that the arguments come from, and of their ancestors.
+    pub ancestors: Vec<usize>,
+}
+
+impl Call {
+    pub fn declaration<'a>(&'a self, config: &'a Config) -> &'a Declaration {
+        self.declaration.as_deref().unwrap_or_else(|| &config.operations[&self.operation])
+    }
+}
+
+/// A call that has ended.
+#[derive(Clone, Debug)]
+pub struct CallRecord {
+    pub call: Call,
+    pub reply: Reply,
+    /// Names the call in all runs that are compared.
+    pub label: String,
+}
+
+/// A downstream call, a file operation, a reply or a fault.
+#[derive(Clone, Debug, Default)]
+pub struct Step {
+    /// The client whose request has caused the step, if that is known.
+    pub client: Option<u32>,
+    pub point: Option<Point>,
+    /// The node that gets the call, or that has the file.
+    pub node: String,
+    /// The node that makes the call.
+    pub caller: String,
+    /// Whether this step is the watched point.
+    pub is_reached: bool,
+    /// Whether this step is a call while no request is in progress.
+    pub is_background: bool,
+    /// The name of a file operation's syscall.
+    pub syscall: Option<String>,
+    pub text: String,
+    /// The last call that this step completes, if its protocol is decoded.
+    pub call: Option<traffic::Call>,
+    /// The response to `call`, as far as it was sent while the steps were recorded.
+    pub response: Option<traffic::Response>,
+    /// Whether the step is a send on a connection that uses TLS.
+    pub is_encrypted: bool,
+    /// This and later fields are set only if the experiment [locates](crate::Experiment::locates).
+    pub file: Option<FileUse>,
+    /// The innermost frames of the project's own code that have caused the step.
+    pub lines: Vec<String>,
+    /// Orders the steps by when they took effect, which for a call is at its response.
+    pub order: Option<u32>,
+}
+
+impl Step {
+    pub(crate) fn changes_no_row(&self) -> bool {
+        let is_write =
+            |call: &traffic::Call| call.preceding.is_empty() && WRITES.contains(&&*call.verb);
+        self.call.as_ref().is_some_and(is_write)
+            && self
+                .response
+                .as_ref()
+                .is_some_and(|response| NO_ROWS.contains(&response.code.as_str()))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct FileUse {
+    /// The name of the file. SQLite's log and journal have that of their database.
+    pub name: String,
+    pub writes: bool,
+    /// Whether the operation takes a shared lock, with which SQLite begins a transaction.
+    pub is_lock: bool,
+}
+
+/// A server that is a Go program.
+#[derive(Clone, Copy, Debug)]
+pub struct GoServer {
+    pub has_race_detector: bool,
+}

@@ -1,0 +1,41 @@
+//! Plain data: what an experiment is, what its run has observed, and its result.
+
+mod accesses;
+mod calls;
+mod discovery;
+mod experiment;
+mod operations;
+pub(crate) mod requests;
+mod schedule;
+mod shapes;
+pub(crate) mod sql;
+mod surveying;
+mod tables;
+mod text;
+pub mod traffic;
+mod trial;
+mod verdict;
+
+pub(crate) use accesses::{Access, list_accesses, trim_accesses};
+pub use calls::{Call, CallRecord, FileUse, GoServer, NO_SESSION, Step};
+pub(crate) use discovery::{Discovery, Place, ScreenedPair, Survey, Suspect, Transport};
+pub use experiment::{CLIENTS, Experiment};
+pub(crate) use experiment::{Group, Identity, Request, identify, name_operations};
+pub(crate) use operations::{
+    CHOICES_MAX, count_choices, has_key, is_ignored_pair, is_read_value, is_source, list_targets,
+    list_usable,
+};
+pub use operations::{is_read, is_write};
+pub(crate) use requests::{find_swappable, make_invalid};
+pub use schedule::Point;
+pub(crate) use schedule::{
+    BURST_REQUESTS, Burst, BurstOrder, Disruption, Extension, Fault, Hold, Idle, Order, Schedule,
+    Screen, Stall, Variation,
+};
+pub(crate) use tables::table_field;
+pub use tables::{Row, Table, Tables};
+pub(crate) use text::{child_field, hash, shorten};
+pub(crate) use trial::{ACCEPTED, CallCount, Delay, Hang, Key, Later, State, TOO_MANY_REQUESTS};
+pub use trial::{Class, Reply, Trial};
+pub(crate) use verdict::RecordedFailure;
+pub use verdict::{ExperimentResult, Failure, FindingKey, Reason, Verdict};

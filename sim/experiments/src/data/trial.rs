@@ -1,0 +1,223 @@
+//! What a script has observed in one run.
+
+use super::{CallRecord, GoServer, ScreenedPair, Step, Tables, Verdict};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use squall_config::programs::{ETAG, select_result};
+use squall_engine::ids::EventId;
+use squall_engine::units::Span;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The status of a request whose work may still be in progress.
+pub(crate) const ACCEPTED: u16 = 202;
+pub(crate) const TOO_MANY_REQUESTS: u16 = 429;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Class {
+    Succeeded,
+    /// A 4xx, or another response which says that the request had no effect.
+    Rejected,
+    /// A 5xx, or no response.
+    #[default]
+    Unknown,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Reply {
+    pub class: Class,
+    /// The HTTP status, or 0.
+    pub status: u16,
+    pub body: Value,
+    /// The result as the operation's `model` has decoded it.
+    pub answer: Option<Value>,
+    /// The last path segment of `Location`.
+    pub location: Option<String>,
+    pub etag: Option<String>,
+    /// The start of the response, or why there was none. Only the API trial has this.
+    pub summary: String,
+    /// Whether nothing listened on the server's port.
+    pub was_refused: bool,
+    /// The value of the header `Retry-After`.
+    pub retry_after: Option<Span>,
+    /// The request as messages show it, such as `PATCH /items/1`.
+    pub request: String,
+    /// The method of an HTTP request, and its path without the query. Other requests have neither.
+    pub method: String,
+    pub path: String,
+    pub args: Map<String, Value>,
+    pub event: Option<EventId>,
+}
+
+impl Reply {
+    /// Returns the reply to a call that could not be sent.
+    pub(crate) fn unsent(reason: String) -> Reply {
+        Reply { summary: reason, ..Reply::default() }
+    }
+
+    /// Returns the part of the response, or the argument, that a `result` pointer selects.
+    pub(crate) fn select(&self, pointer: &str) -> Option<Value> {
+        let etag = |name: &str| self.etag.as_deref().filter(|_| name == ETAG).map(Value::from);
+        let argument = |name: &str| self.args.get(name).cloned().or_else(|| etag(name));
+        select_result(pointer, &self.body, self.location.as_deref(), &argument)
+    }
+
+    pub(crate) fn is_success(&self) -> bool {
+        self.class == Class::Succeeded
+    }
+
+    pub(crate) fn was_sent(&self) -> bool {
+        !self.request.is_empty()
+    }
+
+    /// Returns true for a request that has ended without a result or a status.
+    pub(crate) fn is_unanswered(&self) -> bool {
+        self.was_sent() && self.class == Class::Unknown && self.status == 0
+    }
+
+    pub(crate) fn describe_failure(&self) -> String {
+        if self.was_sent() {
+            format!("`{}` got {}", self.request, self.describe_status())
+        } else {
+            self.summary.clone()
+        }
+    }
+
+    /// Returns the value that comparisons use.
+    pub(crate) fn value(&self) -> &Value {
+        self.answer.as_ref().unwrap_or(&self.body)
+    }
+
+    pub fn describe_status(&self) -> String {
+        match (self.status, self.class) {
+            (0, Class::Succeeded) => "a result".to_string(),
+            (0, Class::Rejected) => "a rejection".to_string(),
+            (0, Class::Unknown) => "no result".to_string(),
+            (status @ 200..300, Class::Unknown) => format!("status {status} without a result"),
+            (status, _) => format!("status {status}"),
+        }
+    }
+}
+
+/// Identifies an observation in all runs that are compared.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Key {
+    /// Whether the operations of `compare.finally` came first.
+    pub(crate) is_final: bool,
+    pub(crate) operation: String,
+    /// The label of the call whose resource is read, or an empty string.
+    pub(crate) resource: String,
+    /// Which of its keys or choices the read has.
+    pub(crate) choice: usize,
+}
+
+pub(crate) type State = BTreeMap<Key, Reply>;
+
+/// Counts the calls of each shape.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CallCount {
+    pub(crate) server: String,
+    /// How many were HTTP calls that can have an effect, and got no error.
+    pub(crate) accepted: usize,
+}
+
+/// A valid request that follows the experiment.
+#[derive(Clone, Debug)]
+pub(crate) struct Later {
+    pub(crate) operation: String,
+    pub(crate) reply: Reply,
+}
+
+impl Later {
+    pub(crate) fn has_failed(&self) -> bool {
+        !self.reply.is_success() && self.reply.status != TOO_MANY_REQUESTS && self.reply.was_sent()
+    }
+
+    pub(crate) fn describe_failure(&self) -> String {
+        format!("later `{}` gets {}", self.reply.request, self.reply.describe_status())
+    }
+}
+
+/// The result of waiting for a recovery.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) enum Delay {
+    Recovered(Span),
+    Lasting,
+    /// The wait is left to a later run.
+    Deferred,
+    /// The wait has ended after this time, because it has used up its steps.
+    Cut(Span),
+    /// A program has failed during the wait.
+    #[default]
+    Unknown,
+}
+
+/// A write that never got a response.
+#[derive(Clone, Debug)]
+pub(crate) struct Hang {
+    pub(crate) client: u32,
+    pub(crate) request: String,
+    pub(crate) waited: Span,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Trial {
+    /// Whether the run has ended before its script did.
+    pub is_interrupted: bool,
+    /// Why the requests were not sent.
+    pub(crate) setup_error: Option<String>,
+    /// The replies to the requests, by client.
+    pub(crate) replies: BTreeMap<u32, Reply>,
+    pub(crate) steps: Vec<Step>,
+    /// The node at which the hold or the fault took place.
+    pub(crate) reached: Option<String>,
+    pub(crate) state: State,
+    /// The state after a repetition with new data, or the states of the replicas.
+    pub(crate) other_states: Vec<State>,
+    /// The rows before the reads, and those after a repetition with new data.
+    pub(crate) tables: Arc<Tables>,
+    pub(crate) extended_tables: Option<Arc<Tables>>,
+    /// The calls up to the reads that follow a fault, by their shapes.
+    pub(crate) calls: BTreeMap<String, CallCount>,
+    /// The valid requests that follow a fault, a burst or an idle period.
+    pub(crate) later: Vec<Later>,
+    /// The states during a long wait for a recovery, with their times, and the result of that wait.
+    pub(crate) later_states: Vec<(Span, State)>,
+    pub(crate) delay: Delay,
+    pub(crate) burst: Vec<Later>,
+    pub(crate) idle_time: Span,
+    /// The server of the first request, if it is a Go program.
+    pub(crate) go_server: Option<GoServer>,
+    pub(crate) screened: Vec<ScreenedPair>,
+    /// The values that squall has chosen for arguments.
+    pub(crate) arguments: BTreeSet<String>,
+    /// The labels of the first request, and of the calls whose resources it addresses.
+    pub(crate) addressed: Vec<String>,
+    /// The calls of the setup whose data must survive a fault.
+    pub(crate) durable_setup: Vec<CallRecord>,
+    /// How many reads are missing from `state`, because they stayed rate-limited.
+    pub(crate) limited_reads: usize,
+    /// The write that was repeated at the end, if it got no response.
+    pub(crate) hang: Option<Hang>,
+    /// The result of the comparison of replicas.
+    pub(crate) replicas: Verdict,
+}
+
+impl Trial {
+    /// Estimates the size of the responses to the reads and of the rows, in bytes.
+    pub fn size(&self) -> usize {
+        const VALUE_SIZE: usize = 96;
+        let later = self.later_states.iter().map(|(_, state)| state);
+        let states = self.other_states.iter().chain([&self.state]).chain(later);
+        let bodies = states.flat_map(State::values).map(|reply| reply.body.to_string().len());
+        let databases = self.extended_tables.iter().chain([&self.tables]);
+        let rows =
+            databases.flat_map(|tables| tables.by_name.values()).flat_map(|table| &table.rows);
+        bodies.chain(rows.map(|row| row.len() * VALUE_SIZE)).sum()
+    }
+
+    pub(crate) fn has_same_classes(&self, other: &Trial) -> bool {
+        let class = |reply: &Reply| reply.class;
+        self.replies.values().map(class).eq(other.replies.values().map(class))
+    }
+}

@@ -1,0 +1,91 @@
+//! The result of a comparison.
+
+use super::{Discovery, Trial};
+use serde::{Deserialize, Serialize};
+use squall_config::programs::is_default;
+use squall_engine::ids::EventId;
+use squall_engine::scenario::Waiver;
+use squall_engine::sim::Comparison;
+
+#[derive(Clone, Debug, Default)]
+pub struct Verdict {
+    pub comparison: Comparison,
+    pub result: ExperimentResult,
+    pub masked: Vec<String>,
+    /// Whether the comparison could have failed.
+    pub is_effective: bool,
+    pub failure: Option<Failure>,
+    /// Whether `failure` is the warning that the plan of a repro has recorded, and so fails with.
+    pub is_recorded_warning: bool,
+    /// Why there is no verdict.
+    pub undecided: Option<String>,
+}
+
+/// What the search and a repro need from a run. Text for people is in its [`Comparison`].
+#[derive(Clone, Debug, Default)]
+pub struct ExperimentResult {
+    pub(crate) discovery: Option<Discovery>,
+    pub(crate) failure: Option<RecordedFailure>,
+    /// The reason code and the cause of a difference, even if that is unconfirmed.
+    pub(crate) finding: Option<FindingKey>,
+    pub(crate) is_effective: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct FindingKey {
+    pub reason: String,
+    pub cause: String,
+}
+
+/// What a difference from the references means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    /// The property `workload` is violated with this reason code, such as `write-lost`.
+    Violation(&'static str),
+    /// The difference may be intended. It is a violation only if `checks.deny` names the code.
+    Warning(Waiver),
+}
+
+impl Reason {
+    pub fn code(self) -> &'static str {
+        match self {
+            Reason::Violation(code) => code,
+            Reason::Warning(code) => code.name(),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct Failure {
+    pub reason: Reason,
+    /// The field that differs, by which sweeps group failures.
+    pub cause: String,
+    pub sentence: String,
+    pub witnesses: Vec<EventId>,
+}
+
+/// What the plan of a repro remembers of its failure.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct RecordedFailure {
+    /// The reason code. If it is that of a warning, the plan fails with that warning.
+    pub(crate) reason: String,
+    /// The field that differed, as far as the sequential run has it. Statuses have no field.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) field: Option<String>,
+    /// Whether the field varied between sequential runs, and differed in a value that did not.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) was_varying: bool,
+    /// What the rules excused even in the failing run.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) excused: Vec<String>,
+}
+
+impl ExperimentResult {
+    /// Returns what a trial shows without a comparison, even if a program has failed in its run.
+    pub fn without_verdict(trial: &Trial) -> ExperimentResult {
+        let discovery =
+            (!trial.screened.is_empty()).then(|| Discovery::Screen(trial.screened.clone()));
+        ExperimentResult { discovery, ..ExperimentResult::default() }
+    }
+}

@@ -1,0 +1,108 @@
+//! Puts differences into words.
+
+use crate::compare::differences::{Change, Difference};
+use crate::data::{Failure, Reason, RecordedFailure, Reply, Trial, Verdict};
+
+pub(crate) const DIFFERENCES_MAX: usize = 12;
+impl Verdict {
+    /// Records a failure that is in no data. `other_side` names the runs that lack it.
+    pub(crate) fn fail_without_field(
+        &mut self,
+        reason: Reason,
+        sentence: String,
+        difference: Difference,
+        other_side: &str,
+    ) {
+        self.result.failure = Some(RecordedFailure::new(reason, Vec::new()));
+        self.comparison.sides = ["this run".to_string(), other_side.to_string()];
+        self.fail(reason, sentence, &[difference]);
+    }
+
+    /// Records that the first of `differences` is a failure, and returns that failure.
+    pub(crate) fn fail(
+        &mut self,
+        reason: Reason,
+        sentence: String,
+        differences: &[Difference],
+    ) -> &mut Failure {
+        let to_row = |Difference { field, actual, expected, .. }| [field, actual, expected];
+        let shown = differences.iter().take(DIFFERENCES_MAX).cloned();
+        self.comparison.differences = shown.map(to_row).collect();
+        (self.is_effective, self.comparison.vacuous) = (true, None);
+        let Difference { field, event, .. } = &differences[0];
+        let witnesses = Vec::from_iter(*event);
+        self.failure.insert(Failure { reason, cause: field.clone(), sentence, witnesses })
+    }
+}
+
+impl Difference {
+    pub(crate) fn describe(&self) -> String {
+        let is_row = self.table.is_some();
+        match self.pointer() {
+            "" if is_row => format!("{} has {}", self.read, self.actual),
+            "" => format!("`{}` gets {}", self.read, self.actual),
+            pointer if is_row => {
+                format!(
+                    "{} has {} in `{}`",
+                    self.read,
+                    self.actual,
+                    pointer.trim_start_matches("/*/")
+                )
+            }
+            pointer => format!("`{}` has {} in `{pointer}`", self.read, self.actual),
+        }
+    }
+}
+
+/// Returns the letter by which messages refer to a client's request.
+pub(crate) fn letter(client: u32) -> &'static str {
+    if client == 0 { "A" } else { "B" }
+}
+
+pub(crate) fn describe_order(order: &[u32]) -> String {
+    match order {
+        [] => "no request".to_string(),
+        [only] => format!("{} alone", letter(*only)),
+        [first, .., second] => format!("{} then {}", letter(*first), letter(*second)),
+    }
+}
+
+pub(crate) fn describe_replies(trial: &Trial) -> String {
+    let replies = trial.replies.iter().map(|(client, reply)| {
+        format!("{} (`{}`) got {}", letter(*client), reply.request, reply.describe_status())
+    });
+    Vec::from_iter(replies).join(" and ")
+}
+
+/// Returns the kind of harm that a difference shows, if the responses alone tell that.
+fn name_harm(trial: &Trial, difference: &Difference) -> Option<&'static str> {
+    let is_deletion = |reply: &Reply| reply.is_success() && reply.method == "DELETE";
+    if difference.is_status() {
+        let have_succeeded = trial.replies.values().filter(|reply| reply.is_success()).count() == 2;
+        return have_succeeded.then_some("Both requests succeeded, although in sequence one fails");
+    }
+    match difference.change {
+        Change::Missing => Some("Data is missing"),
+        Change::Error => Some("A read fails"),
+        Change::Value if difference.is_extra && trial.replies.values().any(is_deletion) => {
+            Some("Data has outlived a deletion")
+        }
+        Change::Value => None,
+    }
+}
+
+pub(crate) fn capitalize(text: &str) -> String {
+    let mut characters = text.chars();
+    characters.next().into_iter().flat_map(char::to_uppercase).chain(characters).collect()
+}
+
+/// Describes the first difference of a trial from the sequential run `order`.
+pub(crate) fn describe_harm(trial: &Trial, order: &[u32], first: &Difference) -> String {
+    let actual = if first.is_status() { describe_replies(trial) } else { first.describe() };
+    let (order, expected) = (describe_order(order), &first.expected);
+    let text = format!("{actual}, but the nearest sequential run, {order}, has {expected}.");
+    match name_harm(trial, first) {
+        Some(harm) => format!("{harm}: {text}"),
+        None => capitalize(&text),
+    }
+}

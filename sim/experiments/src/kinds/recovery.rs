@@ -1,0 +1,105 @@
+//! Waits two more hours before something counts as broken for good, since job queues and locks
+//! often recover after minutes or an hour.
+
+use super::hangs::HANG;
+use crate::compare::differences::{Difference, compare};
+use crate::compare::judge::{Judge, Nearest};
+use crate::data::{Delay, Experiment, Extension, Later, Reason, Reply, Variation, Verdict};
+use crate::run::waits::LONG_WAIT;
+use squall_engine::scenario::Waiver;
+use squall_engine::subject::PlanError;
+use squall_engine::units::Span;
+
+pub(crate) const STILL_FAILS: Reason = Reason::Violation("still-fails");
+/// Most recoveries take less than this, which is far cheaper to wait for.
+const SHORT_WAIT: Span = Span::secs(5 * 60);
+
+impl Delay {
+    pub(crate) fn to_reason(self, violation: Reason) -> Reason {
+        match self {
+            Delay::Recovered(_) => Reason::Warning(Waiver::SlowRecovery),
+            Delay::Lasting | Delay::Deferred | Delay::Cut(_) | Delay::Unknown => violation,
+        }
+    }
+
+    pub(crate) fn describe(self) -> String {
+        match self {
+            Delay::Recovered(span) => format!("That ends within another {span}."),
+            Delay::Lasting => format!("That is still so {LONG_WAIT} later."),
+            Delay::Cut(span) => {
+                format!("That is still so {span} later; the programs are too busy to wait longer.")
+            }
+            Delay::Deferred => "The service may still recover.".to_string(),
+            Delay::Unknown => "A longer wait for a recovery has failed.".to_string(),
+        }
+    }
+}
+
+fn defer(judge: &Judge<'_>) -> Delay {
+    judge.has_deferred.set(true);
+    Delay::Deferred
+}
+
+/// Repeats the experiment, and then its later request at `index` until that succeeds.
+fn wait_for_request(judge: &Judge<'_>, index: usize) -> Result<Delay, PlanError> {
+    if judge.defers_confirmation {
+        return Ok(defer(judge));
+    }
+    let extended =
+        Experiment { extension: Some(Extension::Request(index)), ..judge.experiment.clone() };
+    Ok(judge.run_control(&extended)?.map_or(Delay::Unknown, |trial| trial.delay))
+}
+
+/// Repeats the experiment with further reads, until its first difference from `nearest` ends.
+pub(crate) fn wait_for_reads(judge: &Judge<'_>, nearest: &Nearest) -> Result<Delay, PlanError> {
+    if judge.defers_confirmation {
+        return Ok(defer(judge));
+    }
+    for limit in [SHORT_WAIT, LONG_WAIT] {
+        let extension = Some(Extension::Reads(limit));
+        let extended = Experiment { extension, ..judge.experiment.clone() };
+        let Some(trial) = judge.run_control(&extended)? else { return Ok(Delay::Unknown) };
+        for (time, state) in &trial.later_states {
+            let differences = compare(&judge.masks, state, &nearest.reference.state);
+            let is_read = |key| state.contains_key(key) || !trial.state.contains_key(key);
+            if !nearest.differences[0].is_among(&differences) && trial.state.keys().all(is_read) {
+                return Ok(Delay::Recovered(*time));
+            }
+        }
+        if let Delay::Cut(_) = trial.delay {
+            return Ok(trial.delay);
+        }
+    }
+    Ok(Delay::Lasting)
+}
+
+/// Returns the reply to the write that follows a sequential run. Without an earlier request, that
+/// write is the first.
+pub(crate) fn find_later_reply(
+    judge: &Judge<'_>,
+    order: &[u32],
+) -> Result<Option<Reply>, PlanError> {
+    if order.is_empty() {
+        let alone = judge.reference(&[0], &Variation::Plain)?;
+        return Ok(alone.map(|trial| trial.replies[&0].clone()));
+    }
+    let reference = judge.reference(order, &Variation::Plain)?;
+    Ok(reference.and_then(|trial| Some(trial.later.first()?.reply.clone())))
+}
+
+/// Reports the later request at `index`, which has failed unlike in the references.
+pub(crate) fn report_request(
+    judge: &Judge<'_>,
+    index: usize,
+    later: &Later,
+    sentence: String,
+    verdict: &mut Verdict,
+) -> Result<(), PlanError> {
+    let delay = wait_for_request(judge, index)?;
+    let reason = delay.to_reason(if later.reply.is_unanswered() { HANG } else { STILL_FAILS });
+    let sentence = format!("{sentence} It succeeds in the sequential runs. {}", delay.describe());
+    let difference =
+        Difference::new(&later.operation, later.reply.describe_status(), "a success".into());
+    verdict.fail_without_field(reason, sentence, difference, "in sequence");
+    Ok(())
+}

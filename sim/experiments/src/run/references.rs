@@ -1,0 +1,141 @@
+//! The references of an experiment: runs that send its requests one at a time.
+
+use super::caller::PAUSE;
+use super::script::{HOLD, Script, ScriptCaller};
+use super::system::{Action, Watch};
+use super::watching::{Performance, count_calls};
+use crate::data::{Call, Experiment, Schedule, State, Trial, Variation};
+use squall_engine::plan::Plan;
+use squall_engine::subject::PlanError;
+use squall_engine::units::Span;
+use std::sync::Arc;
+
+/// Added to the seed of a reseeded reference. It exceeds the number of seeds that share a boot.
+const SEED_STEP: u64 = 1_024;
+/// Added to the clocks of a reseeded reference: a day, an hour, a minute and a second, in ns.
+const CLOCK_STEP: i64 = 90_061_000_000_000;
+
+/// How long the idle run lasts. Workers often have a sweep once a minute.
+const IDLE: Span = Span::secs(120);
+/// The time in which a server handles a call.
+const DELIVERY: Span = Span::millis(100);
+
+/// Runs a plan as a control. The result is `None` if the run has ended before its script began. The
+/// judge asks for the same plans again and again, so a runner should cache its results.
+pub type Runner<'a> = &'a dyn Fn(&Plan) -> Result<Option<Arc<Trial>>, PlanError>;
+
+impl Variation {
+    /// Returns the plan of the reference that sends the requests of the clients in `order`.
+    pub(crate) fn to_plan(&self, experiment: &Experiment, order: &[u32], base: &Plan) -> Plan {
+        let find =
+            |client: &u32| experiment.requests.iter().find(|request| request.client == *client);
+        let requests = order.iter().filter_map(find).cloned().collect();
+        let schedule = Schedule::Reference(self.clone());
+        let mut plan =
+            Experiment { requests, schedule, failure: None, ..experiment.clone() }.to_plan(base);
+        if *self == Variation::Reseeded {
+            plan.seed = plan.seed.wrapping_add(SEED_STEP);
+            plan.clocks.offset.low += CLOCK_STEP;
+            plan.clocks.offset.high += CLOCK_STEP;
+        }
+        plan
+    }
+
+    pub(crate) fn run(&self, script: &mut Script<'_, '_>, trial: &mut Trial) -> Result<(), String> {
+        if let Variation::Restarted(node) = self {
+            script.caller.system.apply(Action::Restart(node));
+            script.caller.recover();
+        }
+        let has_fault = script.experiment.has_fault;
+        let perform = |caller: &mut ScriptCaller<'_>, calls: &[Call]| {
+            if has_fault {
+                caller.system.watch(Watch { follows: true, ..Watch::default() });
+            }
+            self.perform(caller, calls)
+        };
+        script.send_requests(&perform, trial)?;
+        let steps = std::mem::take(&mut trial.steps);
+        if let Variation::Unfinished(_) = self {
+            script.read(&mut trial.state, false);
+            return Ok(());
+        }
+        script.observe(trial);
+        match self {
+            Variation::Plain if has_fault => script.repeat_write(trial)?,
+            Variation::RepeatedWrite => script.repeat_write(trial)?,
+            Variation::Idle => count_calls(&steps, &mut trial.calls),
+            Variation::Twice => {
+                let mut second = Trial::default();
+                script.caller.keys += 1;
+                script.send_requests(&perform, &mut second)?;
+                script.observe(&mut second);
+                trial.other_states.push(second.state);
+                trial.extended_tables = Some(second.tables);
+            }
+            Variation::Replicas => {
+                script.caller.wait(script.wait);
+                trial.other_states = read_replicas(script.caller);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn perform(&self, caller: &mut ScriptCaller<'_>, calls: &[Call]) -> Performance {
+        match (self, calls) {
+            (Variation::Later, _) => caller.wait(PAUSE),
+            (Variation::Idle, _) => {
+                caller.system.watch(Watch { follows: true, ..Watch::default() });
+                caller.wait(IDLE);
+            }
+            (Variation::Unfinished(Some((point, is_delivered))), [call]) => {
+                let (point, holds_response) = (Some(point.clone()), *is_delivered);
+                let watch = Watch {
+                    point,
+                    holds: !holds_response,
+                    holds_response,
+                    follows: true,
+                    ..Watch::default()
+                };
+                caller.send_until(call, watch);
+                if caller.system.is_busy(call.client) {
+                    caller.system.apply(Action::Release);
+                }
+                caller.wait(DELIVERY);
+                let replies = vec![caller.finish(call.client)];
+                return Performance { replies, reached: None, steps: Vec::new() };
+            }
+            _ => {}
+        }
+        let mut replies = Vec::new();
+        for call in calls {
+            if *self == Variation::Paused && !replies.is_empty() {
+                caller.wait(HOLD);
+            }
+            replies.push(caller.send(call));
+        }
+        Performance { replies, reached: None, steps: caller.system.take_steps() }
+    }
+}
+
+/// Returns the trial of a plan, unless the run or its setup has failed.
+pub(crate) fn run_control(plan: &Plan, run: Runner<'_>) -> Result<Option<Arc<Trial>>, PlanError> {
+    Ok(run(plan)?.filter(|trial| trial.setup_error.is_none() && !trial.is_interrupted))
+}
+
+pub(crate) fn read_replica(caller: &mut ScriptCaller<'_>, name: &str, replica: usize) -> State {
+    let calls = caller.list_calls(name).into_iter();
+    calls.map(|(key, call)| (key, caller.send(&Call { replica, ..call }))).collect()
+}
+
+/// Returns a state for each read and replica. Pauses make the fields with a time differ.
+fn read_replicas(caller: &mut ScriptCaller<'_>) -> Vec<State> {
+    let (config, mut states) = (caller.config, Vec::new());
+    for name in &config.compare.replicas {
+        for (replica, _) in caller.system.replicas(config.server_kind(name)) {
+            states.push(read_replica(caller, name, replica));
+            caller.wait(PAUSE);
+        }
+    }
+    states
+}

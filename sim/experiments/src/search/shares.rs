@@ -1,0 +1,58 @@
+//! Shares the time of a search between races, faults and seeds. This decides only the order.
+
+use crate::kinds::work::Area;
+use std::time::Duration;
+
+/// Faults get 45% of the experiments' time, and seeds a fifth of all.
+const RACES: u32 = 11;
+const FAULTS: u32 = 9;
+const SEEDS: u32 = 5;
+/// Long runs wait for the end of the first pass, or else for the last quarter or tenth of the time.
+const CONFIRMATIONS_DIVISOR: u32 = 4;
+const SEEDS_DIVISOR: u32 = 10;
+
+/// The time limit of a search that also has seeds.
+#[derive(Clone, Copy, Debug)]
+pub struct TimeLimit {
+    pub total: Duration,
+    pub left: Duration,
+}
+
+impl TimeLimit {
+    pub(super) fn is_reserved_for_confirmations(self) -> bool {
+        self.left <= self.total / CONFIRMATIONS_DIVISOR
+    }
+
+    pub(super) fn is_reserved_for_seeds(self) -> bool {
+        self.left <= self.total / SEEDS_DIVISOR
+    }
+}
+
+/// The time that each kind of work has used.
+#[derive(Default)]
+pub(super) struct Shares {
+    races: Duration,
+    faults: Duration,
+    pub(super) seeds: Duration,
+}
+
+impl Shares {
+    pub(super) fn add(&mut self, area: Area, time: Duration) {
+        match area {
+            Area::Races => self.races += time,
+            Area::Faults => self.faults += time,
+        }
+    }
+
+    /// Returns the time of an area relative to its share. The area with the least runs next.
+    pub(super) fn weigh(&self, area: Area) -> Duration {
+        match area {
+            Area::Races => self.races / RACES,
+            Area::Faults => self.faults / FAULTS,
+        }
+    }
+
+    pub(super) fn owes_seeds(&self) -> bool {
+        self.seeds / SEEDS < (self.races + self.faults) / (RACES + FAULTS)
+    }
+}
