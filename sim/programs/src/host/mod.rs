@@ -2,6 +2,7 @@
 //! run.
 
 pub(crate) mod branch;
+mod cancellation;
 mod console;
 mod containers;
 pub(crate) mod coverage;

@@ -1,6 +1,7 @@
 //! The state that all nodes of a run share: the tracer, the machines, and errors and warnings.
 
 use super::branch::CommandTap;
+use super::cancellation::CancellationWatch;
 use super::containers::Containers;
 use super::frames::innermost_function;
 use super::interleaving::Interleaving;
@@ -292,15 +293,20 @@ impl Run {
         JobId(self.last_job.get())
     }
 
-    /// Sends a request to the tracer. Once the run has recorded an error, this returns an empty
-    /// response.
-    pub(super) fn request(&self, request: &Request) -> Response {
+    /// Returns true if the run has an error. Records one if the run has been cancelled.
+    fn must_stop(&self) -> bool {
         if self.handles.job.as_ref().is_some_and(|job| job.is_cancelled())
             || self.handles.console_tap.as_ref().is_some_and(|tap| tap.state().is_cancelled)
         {
             self.error.get_or_init(|| PlanError("the run was cancelled".to_string()));
         }
-        if self.error.get().is_some() {
+        self.error.get().is_some()
+    }
+
+    /// Sends a request to the tracer. Once the run has recorded an error, this returns an empty
+    /// response.
+    pub(super) fn request(&self, request: &Request) -> Response {
+        if self.must_stop() {
             return Response::default();
         }
         let node = NodeId::node(request.node);
@@ -345,7 +351,7 @@ impl Run {
     /// Sends a request whose response bypasses the run's checks and transcript. This is used for
     /// crash states, stacks, coverage and the epilogue.
     pub(super) fn request_unobserved(&self, request: &Request) -> Response {
-        if self.error.get().is_some() {
+        if self.must_stop() {
             return Response::default();
         }
         self.hang_info.node.store(request.node as usize, Ordering::Relaxed);
@@ -531,6 +537,7 @@ fn start_tracer(
     if let Some(tap) = &handles.console_tap {
         super::console::connect(tap, handle.clone());
     }
+    tracer.watch = handles.job.clone().map(|job| CancellationWatch::start(job, handle.clone()));
     Ok((tracer, handle))
 }
 

@@ -1,5 +1,6 @@
 //! Provides a run's tracer. With a [`PrefixCache`], an earlier run's tracer may be reused.
 
+use super::cancellation::CancellationWatch;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::subject::PlanError;
 use squall::prefix_cache::{PrefixCache, RepeatedBoot};
@@ -33,6 +34,7 @@ pub(super) struct LeasedTracer {
     /// If a shared mount rules out the cache: that cache, and when the boot began.
     unshared_boot: Option<(PrefixCache, Instant)>,
     pub(super) tracker: Option<Rc<dyn HandlerTracker>>,
+    pub(super) watch: Option<CancellationWatch>,
 }
 
 /// Returns the user's limit on the memory of a thread's snapshots.
@@ -70,7 +72,7 @@ impl LeasedTracer {
                 Tracer::start_with_cache(settings, memory / TRACERS_MAX as u64)
             })?,
         };
-        Ok(LeasedTracer { tracer: Some(tracer), cache, unshared_boot, tracker: None })
+        Ok(LeasedTracer { tracer: Some(tracer), cache, unshared_boot, tracker: None, watch: None })
     }
 
     pub(super) fn get(&mut self) -> &mut Tracer {
@@ -97,6 +99,8 @@ impl LeasedTracer {
 
 impl Drop for LeasedTracer {
     fn drop(&mut self) {
+        // The watch must not end a tracer that has returned to its cache.
+        self.watch = None;
         let (Some(mut tracer), Some(cache)) = (self.tracer.take(), &self.cache) else { return };
         if tracer.has_used_cache() {
             cache.record_reuse();

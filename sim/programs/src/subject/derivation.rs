@@ -226,10 +226,15 @@ impl Setting<'_, '_> {
         let codec = Codec::new(config, self.directory).map_err(|problem| self.error(problem))?;
         let mut reboots = 0;
         while reboots <= REBOOTS_MAX {
-            let working = trial.count_working();
+            let (working, before_boot) = (trial.count_working(), trial.progress().clone());
             let result = boot(&self.plan, self.options, &mut |epilogue| {
                 trial.run(&mut Booted::new(epilogue, config, &codec), on_progress)
             });
+            // A cancelled task has seen programs that do not answer, so only earlier boots count.
+            if result.is_err() && reboots > 0 && super::is_cancelled(self.options) {
+                trial.resume(before_boot);
+                return Ok(Err(Stop::Cancelled));
+            }
             match result.map_err(|error| super::plan_error(self.document.name(), error.0))? {
                 Err(Stop::Reboot) if trial.count_working() > working => reboots = 1,
                 Err(Stop::Reboot) => reboots += 1,

@@ -382,7 +382,17 @@ fn run_control<P: ProgramProtocol>(
     outer: &RunOptions<'_>,
 ) -> Result<health::Findings, PlanError> {
     let subject = ProgramSubject::<P>(ProtocolSubject::new());
-    Ok(subject.run_once(plan, inherit_options(outer), Purpose::Control(rounds))?.1)
+    let (_, findings, _) =
+        subject.run_once(plan, inherit_options(outer), Purpose::Control(rounds))?;
+    // After a failed assertion, `run_once` absorbs errors. Partial findings must not be cached.
+    if is_cancelled(outer) {
+        return Err(PlanError("the run was cancelled".to_string()));
+    }
+    Ok(findings)
+}
+
+fn is_cancelled(options: &RunOptions<'_>) -> bool {
+    options.handles.job.as_ref().is_some_and(|job| job.is_cancelled())
 }
 
 fn learn_replica_masks<P: ProgramProtocol>(
