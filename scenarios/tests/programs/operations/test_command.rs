@@ -2,21 +2,49 @@
 
 use super::Project;
 use super::comparisons::{STOCK, project};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
 
 const TEST: &str = "test it.toml --jobs 1";
+/// A program that computes for ever, so that the tracer never answers its first request.
+const ENDLESS: &str = "format = 1
+    scenario = { protocol = 'programs', duration = '1s' }
+    cluster.nodes.app = 1
+    config.programs.app = { command = ['sh', '-c', 'while :; do :; done'], ready.port = 80 }";
+const API: &str = "--api api.yaml";
+
+fn read_json(project: &Project, path: &str) -> Value {
+    let text = fs::read_to_string(project.0.join(path)).expect("the file is written");
+    text.parse().expect("the file is JSON")
+}
 
 fn read_result(project: &Project, out: &str) -> Value {
-    let text = fs::read_to_string(project.0.join(out).join("summary.json")).expect("a summary");
-    serde_json::from_str::<Value>(&text).expect("the summary is JSON")["test"].take()
+    read_json(project, &format!("{out}/summary.json"))["test"].take()
+}
+
+fn endless_project(name: &str) -> Project {
+    let project = Project::new(name, ENDLESS);
+    let description = "swagger: '2.0'\npaths: { /items: { post: {} } }\n";
+    fs::write(project.0.join("api.yaml"), description).expect("cannot write the description");
+    project
+}
+
+/// Checks that the repro of `finding` in `directory` has the finding's cause.
+fn assert_has_cause(project: &Project, directory: &str, finding: &Value) {
+    let stem = finding["stem"].as_str().expect("a finding");
+    let repro = read_json(project, &format!("{directory}/{stem}.json"));
+    assert!(repro["cause"].is_string() && repro["cause"] == finding["cause"], "{finding}");
 }
 
 /// Repeats a test with more and more time, until no experiment remains.
 fn run_to_end(project: &Project, arguments: &str, out: &str) {
     for seconds in [2, 2, 4, 8, 16, 32, 64, 128] {
         let arguments = format!("{TEST} {arguments} --out {out} --for {seconds}s");
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_squall"));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
         command
             .args(arguments.split_whitespace())
             .current_dir(&project.0)
@@ -41,7 +69,13 @@ pub(crate) fn test_repeats_its_findings_and_has_a_baseline() {
     let headline = read_result(&project, "squall-out")["headline"].take();
     let headline = headline.as_str().expect("the headline is a text");
     assert!(headline.starts_with("1 failure in ") && output.contains(headline), "{output}");
-    project.expect("report squall-out --quick", 0, &[]);
+    let group = read_json(&project, "squall-out/summary.json")["groups"][0].take();
+    assert_has_cause(&project, "squall-out", &group);
+    // A test that runs out of time leaves no trace.
+    let stem = group["stem"].as_str().expect("the stem is a text");
+    _ = fs::remove_file(project.0.join(format!("squall-out/{stem}.trace")));
+    project.expect("merge squall-out --out merged", 1, &[headline]);
+    project.expect("report squall-out --quick", 0, &["it links 1 report"]);
     for file in ["junit.xml", "index.html"] {
         let text = fs::read_to_string(project.0.join("squall-out").join(file)).expect("a report");
         assert!(text.contains(headline), "{text}");
@@ -63,6 +97,8 @@ pub(crate) fn warning_of_a_shard_has_a_repro_after_the_merge() {
     }
     let texts = ["no failure and 1 warning in 15 of 15 experiments", "workload/partial-effect"];
     project.expect("merge part-1 part-2", 0, &texts);
+    let warning = read_result(&project, "squall-out")["warnings"][0].take();
+    assert_has_cause(&project, "squall-out/warnings", &warning);
     project.expect("verify squall-out/warnings", 1, &["STILL FAILS"]);
 }
 
@@ -75,4 +111,49 @@ pub(crate) fn test_without_a_successful_write_is_vacuous() {
     let headline = result["headline"].as_str().expect("the headline is a text");
     assert!(headline.starts_with("vacuous: ") && headline.ends_with("1 of 2 operations work"));
     assert!(result["notices"].to_string().contains("1 write never succeeded: no"), "{result}");
+}
+
+pub(crate) fn deadline_abandons_seeds_experiments_and_the_trial() {
+    let project = endless_project("test-deadline");
+    let test = format!("{TEST} --for 1s");
+    project.expect(&test, 4, &["no failure in 0 seeds"]);
+    let tried = read_json(&project, "squall-out/tried.json");
+    assert_eq!(tried["scenarios"]["it.toml"]["seeds"]["next"], 0, "the next test repeats the seed");
+    project.expect(&format!("{test} {API}"), 4, &["the time ended during the API trial"]);
+    fs::write(project.0.join("it.toml"), STOCK).expect("cannot write the scenario");
+    fs::write(project.0.join("stock.py"), "while True: pass").expect("cannot write the server");
+    project.expect(&test, 4, &["no failure in 0 of"]);
+    assert_eq!(read_json(&project, "squall-out/summary.json")["runs"], 0);
+}
+
+pub(crate) fn signal_ends_a_test_with_its_result() {
+    for (signal, arguments, phase) in
+        [(Signal::SIGINT, "", "test · it.toml"), (Signal::SIGTERM, API, "api: booting")]
+    {
+        let project = endless_project("test-signal");
+        let mut child = Command::new(env!("CARGO_BIN_EXE_squall"))
+            .args(format!("{TEST} {arguments}").split_whitespace())
+            .current_dir(&project.0)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .expect("squall starts");
+        let mut lines = BufReader::new(child.stderr.take().expect("a pipe")).lines();
+        assert!(lines.any(|line| line.expect("a line").starts_with(phase)));
+        kill(Pid::from_raw(child.id() as i32), signal).expect("squall is running");
+        let output = child.wait_with_output().expect("squall ends");
+        assert_eq!(output.status.code(), Some(130), "{output:?}");
+        assert!(output.stdout.starts_with(b"incomplete: no failure"), "{output:?}");
+        assert_eq!(read_json(&project, "squall-out/summary.json")["state"], "interrupted");
+        assert!(project.0.join("squall-out/junit.xml").is_file());
+    }
+}
+
+pub(crate) fn stored_seed_is_repeated_after_the_deadline_but_not_shrunk_or_measured() {
+    let project = Project::new("test-seed", &ENDLESS.replace("while :; do :; done", "exit 3"));
+    let tried = r#"{"version": 1, "scenarios": {"it.toml": {"seeds": {"failures": {"a": 7}}}}}"#;
+    fs::create_dir(project.0.join("squall-out")).expect("cannot create the directory");
+    fs::write(project.0.join("squall-out/tried.json"), tried).expect("cannot write the history");
+    let texts = ["1 failure", "seed 7", "no time to shrink 1 run", "verify --measure"];
+    project.expect(&format!("{TEST} --for 1ns"), 1, &texts);
 }

@@ -107,6 +107,7 @@ pub(crate) fn shrink(
     Measurement {
         earlier_runs: shrunk.runs.max(EARLIER_RUNS_MIN),
         stop,
+        job: None,
         handler_timeout,
         exit: Exit::Fine,
     }

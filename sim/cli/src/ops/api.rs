@@ -13,7 +13,8 @@ use squall_config::programs::Config;
 use squall_config::toml::{format_key, format_value};
 use squall_engine::scenario::{Document, Roster, ScenarioError};
 use squall_engine::subject::{Derivation, Subject};
-use squall_explore::Executor;
+use squall_explore::job::Job;
+use squall_explore::{Executor, RunHandles};
 use std::collections::VecDeque;
 use std::fs;
 use std::ops::ControlFlow;
@@ -54,6 +55,15 @@ fn format_config(prefix: &str, mut config: Value) -> String {
     format_table(&config) + &text
 }
 
+/// Ends an API trial early.
+#[derive(Clone, Copy)]
+pub(crate) struct TrialLimit<'a> {
+    /// Whether to stop after the current step, which loses no progress.
+    pub(crate) is_due: &'a dyn Fn() -> bool,
+    /// Cancelling this job abandons the current boot with its steps.
+    pub(crate) job: &'a Job,
+}
+
 /// The result of the API trial.
 pub(crate) struct Derived {
     /// The scenario with its operations, unless none is left or the trial was stopped.
@@ -70,17 +80,17 @@ pub(crate) fn add_operations(
     out: Option<&Path>,
     console: &mut Console<'_>,
 ) -> Result<Document, ScenarioError> {
-    let complete = derive(subject, document.clone(), sets, Duration::MAX, out, console)?.document;
+    let complete = derive(subject, document.clone(), sets, None, out, console)?.document;
     let message = "no operation is left to send";
     complete.ok_or_else(|| document.error_at(&["config", "api"], message.to_string()))
 }
 
-/// Like [`add_operations`], but stops when the console's clock reaches `deadline`.
+/// Like [`add_operations`], but stops at `limit`.
 pub(crate) fn derive(
     subject: &dyn Subject,
     document: Document,
     sets: &[String],
-    deadline: Duration,
+    limit: Option<TrialLimit<'_>>,
     out: Option<&Path>,
     console: &mut Console<'_>,
 ) -> Result<Derived, ScenarioError> {
@@ -91,7 +101,9 @@ pub(crate) fn derive(
         return Ok(Derived { document: Some(document), derivation: Derivation::default() });
     };
     let nodes = Roster::new(&document.scenario()?.cluster, &[]).node_names();
-    let mut executor = Executor::new(subject, console.clock, create_hang_watchdog(HANDLER_TIMEOUT));
+    let job = limit.map(|limit| limit.job);
+    let mut executor = Executor::new(subject, console.clock, create_hang_watchdog(HANDLER_TIMEOUT))
+        .with_handles(&RunHandles::default().with_job(job));
     let stored = out.map(StoredTrials::new);
     let earlier = stored.as_ref().map(|own| own.read(document.name())).unwrap_or_default();
     let (mut last_line, mut has_booted) = ((console.clock)(), false);
@@ -106,12 +118,19 @@ pub(crate) fn derive(
             console.eprint_line(&line);
             last_line = now;
         }
-        if now < deadline { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        let must_stop = limit.is_some_and(|limit| (limit.is_due)());
+        if must_stop { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
     let derivation = executor.watch(document.name(), nodes, |options| {
         operations.derive(&document, options, &earlier, &mut on_progress)
     });
     console.show_progress("");
+    if derivation.is_err() && has_booted && job.is_some_and(Job::is_cancelled) {
+        console.eprint_line("api: this boot was abandoned; the trial needs more time to advance");
+        let mut derivation = Derivation::default();
+        derivation.was_stopped = true;
+        return Ok(Derived { document: None, derivation });
+    }
     let derivation = derivation?;
     if let Some(stored) = stored {
         if !has_booted {

@@ -141,13 +141,13 @@ pub(crate) struct TriedScenario<'a> {
     pub(crate) derivation: Derivation,
 }
 
-/// Like [`select_scenarios`], for a single scenario of real programs. Its API trial stops when the
-/// console's clock reaches `deadline`.
+/// Like [`select_scenarios`], for a single scenario of real programs. Its API trial stops at
+/// `limit`.
 pub(crate) fn select_programs<'a>(
     catalogue: &'a Catalogue,
     argument: &str,
     sets: &[String],
-    deadline: Duration,
+    limit: api::TrialLimit<'_>,
     out: &Path,
     console: &mut Console<'_>,
 ) -> Result<TriedScenario<'a>, CliError> {
@@ -165,7 +165,7 @@ pub(crate) fn select_programs<'a>(
         )));
     }
     let api::Derived { document, derivation } =
-        api::derive(subject, document, sets, deadline, Some(out), console).map_err(locate)?;
+        api::derive(subject, document, sets, Some(limit), Some(out), console).map_err(locate)?;
     let planner =
         document.map(|own| new_planner(subject, own, sets)).transpose().map_err(locate)?;
     planner.iter().for_each(|planner| introduce(planner, console));

@@ -6,9 +6,10 @@ use crate::ops::{inputs, repro_file};
 use crate::output::formatting::shell_quote_path;
 use squall_config::programs::RecordedHost;
 use squall_engine::subject::Subject;
+use squall_explore::job::Job;
 use squall_explore::repro::StoredRepro;
 use squall_explore::watchdog::{Watchdog, cleanup, print_before_exit};
-use squall_explore::{Executor, FinishedRun, verify};
+use squall_explore::{Executor, FinishedRun, RunHandles, verify};
 use std::time::Duration;
 
 /// The limits of a measurement. A variant that hangs ends the process, so measuring is the last
@@ -17,6 +18,8 @@ pub(crate) struct Measurement<'a> {
     /// See [`verify::measure`].
     pub(crate) earlier_runs: u64,
     pub(crate) stop: &'a dyn Fn() -> bool,
+    /// Cancelling this job discards the measurement.
+    pub(crate) job: Option<&'a Job>,
     pub(crate) handler_timeout: Duration,
     /// The command's exit status. The process exits with this status even if a variant hangs.
     pub(crate) exit: Exit,
@@ -36,7 +39,8 @@ impl Measurement<'_> {
             return Ok(());
         }
         console.flush()?;
-        let mut executor = Executor::new(subject, console.clock, self.watchdog());
+        let mut executor = Executor::new(subject, console.clock, self.watchdog())
+            .with_handles(&RunHandles::default().with_job(self.job));
         let mut rerun = None;
         if run.is_none() && !(self.stop)() {
             rerun = executor.run_without_history(repro.plan.clone(), None).ok();
@@ -45,7 +49,12 @@ impl Measurement<'_> {
             console.show_progress("measuring variants");
             verify::measure(&mut executor, &mut repro, run, self.earlier_runs, self.stop);
             console.show_progress("");
-            store_measurement(path, &repro)?;
+            if self.job.is_some_and(Job::is_cancelled) {
+                // The rate counts the abandoned variant as one that did not fail.
+                repro.variants = None;
+            } else {
+                store_measurement(path, &repro)?;
+            }
         }
         // Real programs often need a longer measurement. It must be made before the bug is fixed.
         if verify::needs_measuring(&repro) && subject.starts_programs() {

@@ -2,6 +2,7 @@
 
 pub(crate) mod api;
 pub(crate) mod baseline;
+pub(crate) mod cancellation;
 pub(crate) mod determinism;
 pub(crate) mod exec_repro;
 pub(crate) mod explanation;

@@ -186,7 +186,7 @@ fn run_plan(
     stopped.map_err(|error| CliError::Usage(format!("--break: {error}")))?;
     if let Some(pinned) = pinned {
         let (stop, handler_timeout) = (&|| options.runs_once(), options.handler_timeout()?);
-        let measurement = Measurement { earlier_runs: 1, stop, handler_timeout, exit };
+        let measurement = Measurement { earlier_runs: 1, stop, job: None, handler_timeout, exit };
         measurement.add_to_file(case.subject, pinned, Some(&run), console)?;
     }
     Ok(exit)

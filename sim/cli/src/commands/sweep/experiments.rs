@@ -10,7 +10,7 @@ use squall_engine::subject::PlanError;
 use squall_experiments::{ExperimentResult, Next, Search, Ticket, record_failure};
 use squall_explore::FinishedRun;
 use squall_explore::sweep::{Finding, RunFeedback, Strategy, Task, Variant};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{self, ThreadId};
 use std::time::Duration;
@@ -44,6 +44,8 @@ pub(super) struct State {
     running: BTreeMap<u64, (Work, Duration)>,
     /// The result of each worker thread's latest run, until the search has recorded it.
     results: Vec<(ThreadId, ExperimentResult)>,
+    /// The running tasks that repeat a finding of an earlier test.
+    repeating: BTreeSet<u64>,
     has_started_all: bool,
     experiment_time: Duration,
     seed_time: Duration,
@@ -54,6 +56,11 @@ impl State {
     fn take_result(&mut self) -> ExperimentResult {
         let index = self.results.iter().position(|(owner, _)| *owner == thread::current().id());
         index.map(|index| self.results.remove(index).1).unwrap_or_default()
+    }
+
+    fn has_repetitions(&self) -> bool {
+        self.search.as_ref().is_some_and(Search::has_repetitions)
+            || self.seeds.as_ref().is_some_and(SeedQueue::has_repetitions)
     }
 
     /// Returns true if a seed should run next. `turn` is how far the experiments get ahead.
@@ -101,9 +108,13 @@ impl<'a> Dispatcher<'a> {
 
     /// Returns true if a finding of an earlier test has yet to be repeated.
     pub(super) fn has_repetitions(&self) -> bool {
+        self.state().has_repetitions()
+    }
+
+    /// Returns true until the last repetition of an earlier finding has ended.
+    pub(super) fn is_repeating(&self) -> bool {
         let state = self.state();
-        state.search.as_ref().is_some_and(Search::has_repetitions)
-            || state.seeds.as_ref().is_some_and(SeedQueue::has_repetitions)
+        state.has_repetitions() || !state.repeating.is_empty()
     }
 
     /// Completes the plan of an experiment that has failed. For one that has only warned, `squall
@@ -154,8 +165,10 @@ impl Strategy for &Dispatcher<'_> {
         if state.prefers_seed(self.turn) == is_experiment {
             return Ok(None);
         }
+        let repetition = state.has_repetitions().then_some(task.number);
         if let Some(seeds) = state.seeds.as_mut().filter(|_| !is_experiment) {
             let seed = seeds.start_next();
+            state.repeating.extend(repetition);
             state.running.insert(task.number, (Work::Seed(seed), now));
             drop(guard);
             return variant.planner.plan(seed).map(Some);
@@ -163,6 +176,7 @@ impl Strategy for &Dispatcher<'_> {
         match state.search.as_mut().map_or(Next::Done, Search::start_next) {
             Next::Run(next) => {
                 let (ticket, plan) = *next;
+                state.repeating.extend(repetition);
                 state.running.insert(task.number, (Work::Experiment(ticket.into()), now));
                 return Ok(Some(plan));
             }
@@ -183,6 +197,7 @@ impl Strategy for &Dispatcher<'_> {
     fn lesson(&self, task: Task, run: &FinishedRun, states: Vec<u64>) -> RunFeedback {
         let state = &mut *self.state();
         let (work, began) = state.running.remove(&task.number).expect("the task was planned here");
+        state.repeating.remove(&task.number);
         let elapsed = (self.clock)().saturating_sub(began);
         let result = state.take_result();
         match (work, &mut state.search, &mut state.seeds) {

@@ -1,14 +1,15 @@
 //! Reports a sweep to GitHub Actions, with an annotation for each failure group and a step summary.
 
 use super::exhaustive::describe_coverage;
-use super::output::{coverage_gaps, lacks_expected_violation};
-use super::report::{ReportOptions, baseline_warnings, format_rerun_command, plan_file_path};
+use super::output::lacks_expected_violation;
+use super::report::{
+    Report, ReportOptions, baseline_warnings, format_rerun_command, plan_file_path,
+};
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::host::paths::HostPaths;
 use crate::ops::inputs::is_file_path;
 use crate::ops::secrets;
-use crate::ops::test_result::{Notice, Severity};
 use crate::output::formatting::format_count;
 use squall_explore::sweep::{Finding, Summary, VariantSummary};
 use squall_explore::text::to_single_line;
@@ -20,6 +21,7 @@ use std::path::{Path, PathBuf};
 /// to the step summary. Does nothing outside GitHub Actions.
 pub(super) fn report_to_github(
     summary: &Summary,
+    report: &dyn Report,
     options: &ReportOptions<'_>,
     paths: &HostPaths,
     console: &mut Console<'_>,
@@ -40,13 +42,13 @@ pub(super) fn report_to_github(
     for variant in missing(summary) {
         console.eprint_line(&paths.redact(&missing_violation_annotation(variant, root.as_deref())));
     }
-    for Problem { scenario, is_failure, heading, message, .. } in list_problems(summary, options) {
+    for Problem { scenario, is_failure, heading, message, .. } in report.list_problems(summary) {
         let (level, title) =
             if is_failure { ("error", heading) } else { ("warning", "not tested") };
         let message = escape_data(&paths.redact(&format!("{scenario}: {message}")));
         console.eprint_line(&format!("::{level} title={title}::{message}"));
     }
-    for warning in options.test.iter().flat_map(|test| &test.warnings).filter(|own| !own.known) {
+    for warning in report.warnings().iter().filter(|warning| !warning.known) {
         let title = escape_property(&warning.signature);
         let message = escape_data(&paths.redact(&warning.sentence));
         console.eprint_line(&format!("::warning title={title}::{message}"));
@@ -56,48 +58,20 @@ pub(super) fn report_to_github(
         console.eprint_line(&format!("::warning title=baseline::{message}"));
     }
     let Some(path) = (console.environment)("GITHUB_STEP_SUMMARY") else { return Ok(()) };
-    let text = format_step_summary(summary, options, paths, &console.program);
+    let text = format_step_summary(summary, report, options, paths, &console.program);
     let file = OpenOptions::new().append(true).create(true).open(&path);
     let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| CliError::Usage(format!("cannot write {path}: {error}")))
 }
 
 /// A gap in the coverage of a scenario.
-struct Problem<'a> {
-    scenario: &'a str,
-    is_failure: bool,
-    heading: &'static str,
-    message: String,
+pub(super) struct Problem<'a> {
+    pub(super) scenario: &'a str,
+    pub(super) is_failure: bool,
+    pub(super) heading: &'static str,
+    pub(super) message: String,
     /// The message without its code and its remedy.
-    summary: String,
-}
-
-fn list_problems<'a>(summary: &'a Summary, options: &ReportOptions<'_>) -> Vec<Problem<'a>> {
-    let mut problems = Vec::new();
-    if let Some((test, lane)) = options.test.as_ref().zip(summary.lanes.first()) {
-        for Notice { severity, message, .. } in test.notices.clone() {
-            let (is_failure, heading) = (severity != Severity::Warning, severity.name());
-            let summary = message.clone();
-            problems.push(Problem {
-                scenario: &lane.scenario,
-                is_failure,
-                heading,
-                message,
-                summary,
-            });
-        }
-        return problems;
-    }
-    for lane in &summary.lanes {
-        problems.extend(coverage_gaps(summary, lane).into_iter().map(|gap| Problem {
-            scenario: &lane.scenario,
-            is_failure: gap.is_failure(),
-            heading: gap.heading(),
-            message: gap.message(),
-            summary: gap.problem,
-        }));
-    }
-    problems
+    pub(super) summary: String,
 }
 
 fn new_groups(summary: &Summary) -> impl Iterator<Item = &Finding> {
@@ -112,6 +86,7 @@ fn missing(summary: &Summary) -> impl Iterator<Item = &VariantSummary> {
 
 fn format_step_summary(
     summary: &Summary,
+    report: &dyn Report,
     options: &ReportOptions<'_>,
     paths: &HostPaths,
     program: &str,
@@ -123,8 +98,8 @@ fn format_step_summary(
         format_count(summary.runs, "run"),
         format_count(new_groups(summary).count() as u64, "group")
     );
-    if let Some(test) = &options.test {
-        text.push_str(&format!("{}\n\n", escape_markdown(&test.headline)));
+    if let Some(headline) = report.headline() {
+        text.push_str(&format!("{}\n\n", escape_markdown(headline)));
     }
     if new_groups(summary).next().is_some() {
         text.push_str(
@@ -155,7 +130,7 @@ fn format_step_summary(
             text.push_str(&format!("\n{name}: {line}.\n"));
         }
     }
-    for problem in list_problems(summary, options).iter().filter(|problem| problem.is_failure) {
+    for problem in report.list_problems(summary).iter().filter(|problem| problem.is_failure) {
         let (name, gap) = (escape_markdown(problem.scenario), escape_markdown(&problem.summary));
         text.push_str(&format!("\n{name}: {}: {gap}.\n", problem.heading));
     }

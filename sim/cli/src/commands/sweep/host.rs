@@ -11,12 +11,22 @@ use squall_engine::trace::Reader;
 use squall_explore::RunHandles;
 use squall_explore::code_coverage::Collector;
 use squall_explore::controls::Controls;
+use squall_explore::job::Job;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::failures::FailureStore;
 use squall_explore::sweep::{Finding, OutputDir, Sweep, SweepEnvironment, Task};
 use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use squall_explore::{Executor, FinishedRun};
 use std::time::Duration;
+
+/// Lets a command follow the runs of its search.
+pub(super) trait Observer: Sync {
+    /// Called on a worker thread, after each run that was not abandoned.
+    fn record_run(&self, run: &FinishedRun);
+
+    /// Called whenever the summary is saved. A write error is recorded in `dir`.
+    fn save_progress(&self, sweep: &Sweep<'_>, dir: &OutputDir);
+}
 
 /// The host environment in which a sweep runs.
 #[derive(Clone, Copy)]
@@ -26,6 +36,9 @@ pub(super) struct SweepHost<'a> {
     pub(super) interrupted: &'a (dyn Fn() -> bool + Sync),
     /// The value of `clock` after which no new run starts.
     pub(super) deadline: Option<Duration>,
+    /// Cancelling this job also abandons the runs in progress.
+    pub(super) job: Option<&'a Job>,
+    pub(super) observer: Option<&'a dyn Observer>,
     pub(super) handler_timeout: Duration,
     pub(super) controls: &'a Controls,
     pub(super) coverage: Option<&'a Collector>,
@@ -61,6 +74,8 @@ impl<'a> SweepHost<'a> {
             clock: console.clock,
             interrupted: console.interrupted,
             deadline: None,
+            job: None,
+            observer: None,
             handler_timeout: DEFAULT_TIMEOUT,
             controls,
             coverage: None,
@@ -68,6 +83,15 @@ impl<'a> SweepHost<'a> {
             boots: None,
             failures: None,
         }
+    }
+
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.job.is_some_and(Job::is_cancelled)
+    }
+
+    /// Returns the handles of a run that starts from a fresh boot.
+    pub(super) fn handles(&self) -> RunHandles {
+        RunHandles::default().with_controls(self.controls).with_job(self.job)
     }
 }
 
@@ -82,6 +106,7 @@ impl SweepEnvironment for SweepHost<'_> {
         let is_due = is_past_deadline && !self.dispatcher.is_some_and(Dispatcher::has_repetitions);
         (self.interrupted)()
             || is_due
+            || self.is_cancelled()
             || self.dispatcher.is_some_and(Dispatcher::is_done)
             || self.dir.first_write_error().is_some()
     }
@@ -92,6 +117,10 @@ impl SweepEnvironment for SweepHost<'_> {
 
     fn deadline(&self) -> Option<Duration> {
         self.deadline
+    }
+
+    fn job(&self) -> Option<&Job> {
+        self.job
     }
 
     fn run_with_handles(
@@ -128,6 +157,9 @@ impl SweepEnvironment for SweepHost<'_> {
     }
 
     fn rerun_ended(&self, task: Task, run: &FinishedRun, sets: &[String]) {
+        if let Some(observer) = self.observer {
+            observer.record_run(run);
+        }
         if let Some((store, sweep)) = self.failures {
             self.dir.record_message(store.add(&sweep.lanes, task, run, sets));
         }

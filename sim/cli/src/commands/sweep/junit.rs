@@ -5,15 +5,14 @@
 
 use super::exhaustive::describe_coverage;
 use super::output::{has_denied_warning, has_unmet_expectations, lacks_expected_violation};
-use crate::ops::test_result::{Severity, TestResult};
 use squall_check::markup::escape_markup;
-use squall_explore::sweep::{Finding, Summary, SweepStatus, VariantSummary};
+use squall_explore::sweep::{Summary, SweepStatus, VariantSummary};
 use squall_explore::{Failures, Gap, RunVerdict};
 use std::fmt::Write;
 
 /// The result of a JUnit test case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum CaseStatus {
+pub(super) enum CaseStatus {
     Passed,
     Skipped,
     Failure,
@@ -22,20 +21,16 @@ enum CaseStatus {
 }
 
 /// A `<testcase>` element of the JUnit report.
-struct TestCase {
-    name: String,
-    seconds: f64,
-    status: CaseStatus,
+pub(super) struct TestCase {
+    pub(super) name: String,
+    pub(super) seconds: f64,
+    pub(super) status: CaseStatus,
     /// The failure's type, its message and additional details. A case that has passed prints the
     /// last two as its output.
-    failure_text: [String; 3],
+    pub(super) failure_text: [String; 3],
 }
 
-pub(super) fn format_junit_report(summary: &Summary, test: Option<&TestResult>) -> String {
-    let cases: Vec<TestCase> = match test {
-        Some(test) => list_cases_of_test(summary, test),
-        None => summary.lanes.iter().flat_map(|lane| variant_test_cases(summary, lane)).collect(),
-    };
+pub(super) fn format_junit_report(cases: &[TestCase]) -> String {
     let count = |status: CaseStatus| cases.iter().filter(|case| case.status == status).count();
     let (failures, errors) = (count(CaseStatus::Failure), count(CaseStatus::Error));
     let seconds: f64 = cases.iter().map(|case| case.seconds).sum();
@@ -46,7 +41,7 @@ pub(super) fn format_junit_report(summary: &Summary, test: Option<&TestResult>) 
         cases.len(),
         count(CaseStatus::Skipped),
     );
-    for case in &cases {
+    for case in cases {
         let TestCase { name, seconds, status, failure_text } = case;
         let [failure_type, message, details] = failure_text.each_ref().map(|text| escape_xml(text));
         let body = match status {
@@ -78,41 +73,9 @@ fn escape_xml(text: &str) -> String {
     escape_markup(&stripped).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
 }
 
-/// Returns a case with the coverage of `squall test`, and one for each finding that is not known.
-fn list_cases_of_test(summary: &Summary, test: &TestResult) -> Vec<TestCase> {
-    let scenario = summary.lanes.first().map_or("", |lane| &lane.scenario);
-    let failing = test.notices.iter().find(|notice| notice.severity != Severity::Warning);
-    let (status, kind) = match failing.map(|notice| notice.severity) {
-        _ if summary.state == SweepStatus::Interrupted => (CaseStatus::Error, "incomplete"),
-        Some(severity @ Severity::Undecided) => (CaseStatus::Error, severity.name()),
-        Some(severity) => (CaseStatus::Failure, severity.name()),
-        None => (CaseStatus::Passed, ""),
-    };
-    let notices = Vec::from_iter(test.notices.iter().map(|notice| notice.message.as_str()));
-    let mut cases = vec![TestCase {
-        name: format!("{scenario}: coverage"),
-        seconds: summary.lanes.iter().map(|lane| lane.tally.wall_ns as f64 / 1e9).sum(),
-        status,
-        failure_text: [kind.to_string(), test.headline.clone(), notices.join("\n")],
-    }];
-    let failures = summary.groups.iter().map(|group| match group.judgement {
-        RunVerdict::Undecided | RunVerdict::OutOfSteps => (group, CaseStatus::Error),
-        _ => (group, CaseStatus::Failure),
-    });
-    let warnings = test.warnings.iter().map(|warning| (warning, CaseStatus::Passed));
-    for (finding, status) in failures.chain(warnings).filter(|(own, _)| own.is_new_failure()) {
-        let Finding { signature, cause, sentence, runs, .. } = finding.clone();
-        let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
-        let name = format!("{scenario}: {signature}{cause}");
-        let failure_text = [signature, sentence, run_count(runs)];
-        cases.push(TestCase { name, seconds: 0.0, status, failure_text });
-    }
-    cases
-}
-
 /// Returns the test cases of a scenario variant: one for each failure, or a single passing or
 /// skipped case if there are no failures.
-fn variant_test_cases(summary: &Summary, variant: &VariantSummary) -> Vec<TestCase> {
+pub(super) fn variant_test_cases(summary: &Summary, variant: &VariantSummary) -> Vec<TestCase> {
     let cell = variant.cell.iter().map(|(key, value)| format!(" {key}={value}"));
     let name = format!("{}{}", variant.scenario, cell.collect::<String>());
     let failures = variant.tally.failures.iter();
@@ -191,7 +154,7 @@ fn failure_test_case(
     Some(TestCase { name: format!("{name}: {symptom}"), seconds: 0.0, status, failure_text })
 }
 
-fn run_count(run_count: u64) -> String {
+pub(super) fn run_count(run_count: u64) -> String {
     crate::output::formatting::format_count(run_count, "run")
 }
 

@@ -7,6 +7,7 @@ use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::measuring::Measurement;
 use crate::ops::repro_file;
+use squall_engine::subject::{PlanKey, ProgramPlan};
 use squall_explore::RunVerdict;
 use squall_explore::sweep::{Finding, Summary, SweepEnvironment, SweepStatus};
 use std::time::Duration;
@@ -38,7 +39,13 @@ pub(super) fn measure_failures(
     if deadline.is_none() {
         return Ok(exit);
     }
-    for failure in failures.iter().filter(|it| it.judgement == RunVerdict::Violated && !it.known) {
+    for failure in failures.iter().filter(|failure| failure.judgement == RunVerdict::Violated) {
+        // An experiment needs no rate, because `verify` tries all of its schedules.
+        if failure.known
+            || ProgramPlan(&host.dir.read_repro(&failure.stem)?.plan).has(PlanKey::Experiment)
+        {
+            continue;
+        }
         let path = host.dir.file_path(&format!("{}{}", failure.stem, repro_file::EXTENSION));
         let path = path.to_string_lossy();
         // In `squall merge`, this binary may lack a shard's protocol. Skip such repros.
@@ -47,6 +54,7 @@ pub(super) fn measure_failures(
             earlier_runs: (summary.runs / failures.len() as u64).min(EARLIER_RUNS_MAX)
                 + SHRINKING_RUNS,
             stop: &|| host.enough(),
+            job: host.job,
             handler_timeout: host.handler_timeout,
             exit,
         };

@@ -6,8 +6,9 @@ use super::args::MergeArgs;
 use super::host::SweepHost;
 use super::measuring::measure_failures;
 use super::recheck::{RecheckResults, ShardResult};
-use super::report::{ReportOptions, print_sweep_report};
+use super::report::{Report, ReportOptions, print_report};
 use super::shrinking::{Finalizer, ShrinkMode};
+use super::sweep_report::SweepReport;
 use super::{code_coverage, github, output};
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
@@ -35,7 +36,10 @@ pub(crate) fn merge(
     let jobs = job_count(options.jobs)?;
     let shard_results = read_shard_results(catalogue, options)?;
     let mut merged = merge_summaries(&shard_results)?;
-    let mut test = merge_tests(&shard_results)?;
+    let mut report: Box<dyn Report> = match merge_tests(&shard_results)? {
+        Some(test) => Box::new(test),
+        None => Box::new(SweepReport { is_merge: true }),
+    };
     let coverage = code_coverage::read_shards(&shard_results)?;
     let dir = OutputDir::open(Path::new(&options.out))?;
     dir.recover()?;
@@ -54,40 +58,37 @@ pub(crate) fn merge(
     merged.state =
         if problems.is_empty() { SweepStatus::Finished } else { SweepStatus::Interrupted };
     let least = if problems.is_empty() { Exit::Fine } else { Exit::Undecided };
-    let exit = output::conclude(&mut merged, test.as_mut()).max_severity(least);
-    merged.exit = exit.code();
-    copy_warnings(test.as_ref(), &options.dirs, &dir);
+    copy_warnings(report.warnings(), &options.dirs, &dir);
     code_coverage::remove_files(&dir)?;
     let coverage = code_coverage::write_files(&coverage, &dir);
     let paths = output::host_paths(&merged, &options.out, console);
     let failures = super::shrinking::with_variants(&merged.groups, &finished.variants);
+    output::store_causes(catalogue, &failures, &dir);
     let mut lines = Default::default();
     let traced = copy_recorded_traces(&failures, &rechecked, &dir)
-        .and_then(|others| output::write_traces(catalogue, &others, &host, &mut lines));
+        .and_then(|others| output::write_traces(catalogue, &others, &host, &mut lines, console));
+    let exit = report.conclude(&mut merged, &mut lines).max_severity(least);
+    merged.exit = exit.code();
     let command = format_command(options, &console.program);
     let (out, json, obstacles) = (options.out.as_str(), options.json, finished.obstacles);
-    let mut report_options = ReportOptions {
+    let report_options = ReportOptions {
         out,
         json,
-        is_merge: true,
         command,
         limit: None,
         obstacles,
         faults: finished.faults,
         variants: finished.variants,
         lines,
-        test,
     };
-    report_options.gather_same_lines(&mut merged);
-    let divergence = traced.and_then(|cause| {
-        output::write_results(&merged, report_options.test.as_ref(), &dir, &paths).map(|()| cause)
-    });
-    print_sweep_report(&merged, coverage.as_ref(), &report_options, console)?;
+    let divergence = traced
+        .and_then(|cause| output::write_results(&merged, &*report, &dir, &paths).map(|()| cause));
+    print_report(&merged, &*report, coverage.as_ref(), &report_options, console)?;
     console.flush()?;
     for remark in problems.iter().chain(&rechecked.warnings) {
         console.eprint_line(&format!("squall: {}", to_single_line(remark)));
     }
-    github::report_to_github(&merged, &report_options, &paths, console)?;
+    github::report_to_github(&merged, &*report, &report_options, &paths, console)?;
     if let Some(cause) = divergence?.as_ref().or(rechecked.divergence.as_ref()) {
         cause.report_divergence(console);
         return Ok(exit.max_severity(Exit::Nondeterministic));
@@ -110,8 +111,8 @@ fn merge_tests(shard_results: &[ShardResult<'_>]) -> Result<Option<TestResult>, 
 }
 
 /// Copies the repro of each warning from the first shard that has it.
-fn copy_warnings(test: Option<&TestResult>, shards: &[String], dir: &OutputDir) {
-    for warning in test.iter().flat_map(|test| &test.warnings) {
+fn copy_warnings(warnings: &[Finding], shards: &[String], dir: &OutputDir) {
+    for warning in warnings {
         let read = |shard| fs::read_to_string(Path::new(shard).join(warning_file(warning))).ok();
         if let Some(text) = shards.iter().find_map(read) {
             super::test::write_warning(dir, warning, &text);

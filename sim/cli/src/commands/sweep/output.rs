@@ -5,6 +5,7 @@
 
 use super::exhaustive;
 use super::host::SweepHost;
+use super::report::Report;
 use super::same_lines::{self, Lines};
 use super::shrinking::FinalGroups;
 use crate::catalogue::Catalogue;
@@ -14,20 +15,19 @@ use crate::host::paths::HostPaths;
 use crate::ops::determinism::Cause;
 use crate::ops::repro_file;
 use crate::ops::secrets;
-use crate::ops::test_result::TestResult;
 use crate::output::formatting::{format_count, shell_quote_path};
-use serde::Serialize;
 use serde_json::{Value, json};
 use squall_config::programs::Config;
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::{PlanKey, ProgramPlan};
 use squall_explore::Gap;
+use squall_explore::repro::StoredRepro;
 use squall_explore::sweep::{
     Finding, OutputDir, Progress, SUMMARY_VERSION, Shard, Summary, SweepEnvironment, SweepParams,
     SweepStatus, Variant, VariantSummary,
 };
 use squall_explore::symptom::group_signature;
-use squall_explore::{Executor, MissingCoverage, RunHandles};
+use squall_explore::{Executor, MissingCoverage, RunHandles, RunVerdict};
 use std::collections::BTreeSet;
 use std::fs;
 
@@ -70,18 +70,6 @@ impl SummaryBuilder<'_> {
         };
         summary
     }
-}
-
-/// Returns the exit code of a sweep or a test that ran to completion. Completes the result of a
-/// test, and stores its exit code in the summary.
-pub(super) fn conclude(summary: &mut Summary, test: Option<&mut TestResult>) -> Exit {
-    let Some(test) = test else { return sweep_exit_code(summary) };
-    super::test::sort_groups(&mut summary.groups);
-    let exit = test.conclude(summary);
-    if summary.state != SweepStatus::Interrupted {
-        summary.exit = exit.code();
-    }
-    exit
 }
 
 /// Returns the exit code of a sweep that ran to completion.
@@ -158,20 +146,50 @@ pub(super) fn note_secrets(lanes: &[Variant<'_>], failures: &[Finding], console:
     secrets::note_names(&Vec::from_iter(names), console);
 }
 
-/// Writes the trace of each group, and adds to `lines`. Returns the cause if a run did not
-/// reproduce its result.
+/// Adds its cause to the repro of each violation of real programs. `verify` needs the cause, also
+/// if the repro is never measured. An error is recorded in `dir`.
+pub(super) fn store_causes(catalogue: &Catalogue, failures: &[Finding], dir: &OutputDir) {
+    let store = |failure: &Finding| {
+        let repro = dir.read_repro(&failure.stem)?;
+        let subject = catalogue.subject(&repro.plan.scenario.protocol);
+        if !subject.is_some_and(|subject| subject.starts_programs()) {
+            return Ok(());
+        }
+        let is_shrunk = repro.digest.is_some() || failure.shrunk.is_some();
+        let mut stored = StoredRepro::new(repro, is_shrunk);
+        stored.cause.clone_from(&failure.cause);
+        let name = format!("{}{}", failure.stem, repro_file::EXTENSION);
+        dir.write(&name, stored.to_json().as_bytes())
+    };
+    for failure in failures.iter().filter(|failure| failure.judgement == RunVerdict::Violated) {
+        dir.record_error(store(failure));
+    }
+}
+
+/// Writes the trace of each group until the host's job is cancelled, and adds to `lines`. Returns
+/// the cause if a run did not reproduce its result.
 pub(super) fn write_traces(
     catalogue: &Catalogue,
     groups: &[Finding],
     host: &SweepHost<'_>,
     lines: &mut Lines,
+    console: &mut Console<'_>,
 ) -> Result<Option<Cause>, CliError> {
     if let Some(message) = host.dir.first_write_error() {
         return Err(CliError::Usage(message));
     }
     let (mut divergence, shared_boot) = (None, RunHandles::with_new_cache());
-    for group in groups {
-        divergence = divergence.or(write_trace(catalogue, group, host, &shared_boot, lines)?);
+    for (index, group) in groups.iter().enumerate() {
+        match write_trace(catalogue, group, host, &shared_boot, lines) {
+            Err(_) if host.is_cancelled() => {
+                let traces = format_count((groups.len() - index) as u64, "trace");
+                console.eprint_line(&format!(
+                    "squall: no time to write {traces}; `replay` and `report` run the repros"
+                ));
+                break;
+            }
+            result => divergence = divergence.or(result?),
+        }
     }
     Ok(divergence)
 }
@@ -179,29 +197,16 @@ pub(super) fn write_traces(
 /// Writes the reports, and then the summary.
 pub(super) fn write_results(
     summary: &Summary,
-    test: Option<&TestResult>,
+    report: &dyn Report,
     dir: &OutputDir,
     paths: &HostPaths,
 ) -> Result<(), CliError> {
-    #[derive(Serialize)]
-    struct TestSummary<'a> {
-        #[serde(flatten)]
-        summary: &'a Summary,
-        test: &'a TestResult,
-    }
     let mut coverage = coverage_json(summary).to_string();
     coverage.push('\n');
     dir.write("coverage.json", coverage.as_bytes())?;
-    let junit = super::junit::format_junit_report(summary, test);
+    let junit = super::junit::format_junit_report(&report.list_test_cases(summary));
     dir.write("junit.xml", paths.redact(&junit).as_bytes())?;
-    match test {
-        Some(test) => {
-            let text = squall_explore::pretty(&TestSummary { summary, test }) + "\n";
-            dir.write("summary.json", text.as_bytes())?;
-        }
-        None => dir.write_summary(summary)?,
-    }
-    Ok(())
+    Ok(report.write_summary(summary, dir)?)
 }
 
 /// Prints a notice if the output directory `out` holds repros that belong to none of `groups`.
@@ -250,7 +255,7 @@ fn write_trace(
     let path = dir.file_path(&format!("{}.trace", group.stem));
     let is_experiment = ProgramPlan(&plan).has(PlanKey::Experiment);
     let handles = if is_experiment { shared_boot.clone() } else { RunHandles::default() };
-    let handles = handles.with_controls(host.controls);
+    let handles = handles.with_controls(host.controls).with_job(host.job);
     let mut executor = Executor::new(subject, host.clock, host.watchdog(0)).with_handles(&handles);
     let run = executor.write_trace(plan, &path, None)?;
     same_lines::record(lines, group, &run.report.outcome);

@@ -1,33 +1,24 @@
-//! Prints the final report of a sweep, as text or JSON.
+//! The parts of the final report that `sweep` and `test` share, as text or JSON.
 
-use super::args::{SweepArgs, SweepStrategy};
+use super::args::SweepArgs;
 use super::code_coverage::CoverageSummary;
 use super::exhaustive;
-use super::output::{
-    coverage_gaps, has_denied_warning, has_unmet_expectations, lacks_expected_violation,
-    sweep_exit_code,
-};
+use super::github::Problem;
+use super::junit::TestCase;
 use super::same_lines::{self, Lines};
 use super::shrinking::Variants;
-use super::test::Test;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
-use crate::ops::test_result::TestResult;
 use crate::options::LimitArgs;
-use crate::output::formatting::{
-    format_count, format_duration, format_number, shell_quote, shell_quote_path,
-};
+use crate::output::formatting::{format_count, shell_quote, shell_quote_path};
 use crate::output::json::{VERSION, with_crashes};
 use crate::output::observations::with_observations;
 use crate::output::shrink_summary::{format_changed_settings, format_obstacles};
-use crate::output::tally;
-use crate::output::verdict::DENIED_VERDICT;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use squall_engine::sim::CrashLosses;
-use squall_explore::Gap;
 use squall_explore::shrink::Obstacle;
 use squall_explore::sweep::{
-    Finding, ShrinkSummary, StrategyKind, Summary, SweepStatus, VariantSummary,
+    Finding, OutputDir, OutputDirError, ShrinkSummary, Summary, SweepStatus, VariantSummary,
 };
 use squall_explore::{RunVerdict, Tally};
 use std::collections::BTreeMap;
@@ -36,13 +27,58 @@ use std::path::Path;
 /// Maximum number of failure groups for which a rerun command is printed.
 const MAX_RERUN_COMMANDS: usize = 3;
 
+/// How a command judges and presents the summary of its runs.
+pub(super) trait Report {
+    /// Orders the findings, and returns the exit code of a command that ran to completion. `lines`
+    /// has the source lines of the traced findings, and gets those of the others.
+    fn conclude(&mut self, summary: &mut Summary, lines: &mut Lines) -> Exit;
+
+    /// Returns the findings that fail no run.
+    fn warnings(&self) -> &[Finding] {
+        &[]
+    }
+
+    /// Returns a line for GitHub's step summary.
+    fn headline(&self) -> Option<&str> {
+        None
+    }
+
+    /// Formats the verdict, the findings and what was covered.
+    fn format_text(
+        &self,
+        summary: &Summary,
+        options: &ReportOptions<'_>,
+        paint: OutputStyle,
+    ) -> Vec<String>;
+
+    fn list_next_commands(
+        &self,
+        summary: &Summary,
+        options: &ReportOptions<'_>,
+        program: &str,
+    ) -> Vec<NextCommand>;
+
+    /// Returns the last lines of `--json`.
+    fn to_json(&self, summary: &Summary, options: &ReportOptions<'_>) -> Vec<Value>;
+
+    fn list_test_cases(&self, summary: &Summary) -> Vec<TestCase>;
+
+    fn list_problems<'a>(&self, summary: &'a Summary) -> Vec<Problem<'a>>;
+
+    fn write_summary(&self, summary: &Summary, dir: &OutputDir) -> Result<(), OutputDirError>;
+}
+
+/// A command that the report suggests.
+pub(super) struct NextCommand {
+    pub(super) label: &'static str,
+    pub(super) command: String,
+}
+
 /// Options for printing the final report of a sweep.
 pub(super) struct ReportOptions<'a> {
     /// Path of the sweep's output directory.
     pub(super) out: &'a str,
     pub(super) json: bool,
-    /// Whether the summary combines shards, of which some may be missing.
-    pub(super) is_merge: bool,
     /// The full command line that repeats the sweep.
     pub(super) command: String,
     /// The sweep's `--isolate` and `--handler-timeout`, which its runs need again.
@@ -53,36 +89,21 @@ pub(super) struct ReportOptions<'a> {
     pub(super) faults: BTreeMap<String, u64>,
     pub(super) variants: Variants,
     pub(super) lines: Lines,
-    /// The result, if the sweep is that of `squall test`.
-    pub(super) test: Option<TestResult>,
 }
 
 impl<'a> ReportOptions<'a> {
     /// Returns the options of a sweep that has no results yet.
-    pub(super) fn new(options: &'a SweepArgs, test: Option<&Test>, program: &str) -> Self {
+    pub(super) fn new(options: &'a SweepArgs, command: String) -> Self {
         ReportOptions {
             out: &options.out,
             json: options.json,
-            is_merge: false,
-            command: test
-                .map_or_else(|| options.format_rerun_command(program), |own| own.command.clone()),
+            command,
             limit: Some(&options.limit),
             obstacles: BTreeMap::new(),
             faults: BTreeMap::new(),
             variants: Variants::new(),
             lines: Lines::new(),
-            test: None,
         }
-    }
-
-    /// Orders the findings by their source lines, and stores those in the result of a test.
-    pub(super) fn gather_same_lines(&mut self, summary: &mut Summary) {
-        if let Some(test) = &mut self.test {
-            test.lines.append(&mut self.lines);
-            self.lines.clone_from(&test.lines);
-            same_lines::gather(&self.lines, &mut test.warnings);
-        }
-        same_lines::gather(&self.lines, &mut summary.groups);
     }
 
     fn variants_of(&self, group: &Finding) -> impl Iterator<Item = &Finding> {
@@ -90,8 +111,9 @@ impl<'a> ReportOptions<'a> {
     }
 }
 
-pub(super) fn print_sweep_report(
+pub(super) fn print_report(
     summary: &Summary,
+    report: &dyn Report,
     coverage: Option<&CoverageSummary>,
     options: &ReportOptions<'_>,
     console: &mut Console<'_>,
@@ -103,17 +125,26 @@ pub(super) fn print_sweep_report(
         console.eprint_line(&format!("squall: warning: incomplete code coverage: {problem}"));
     }
     if options.json {
-        return print_json(summary, coverage, options, console);
+        return print_json(summary, report, coverage, options, console);
     }
-    let paint = console.paint;
-    let mut lines = match &options.test {
-        Some(test) => vec![test.format_headline(summary.exit, paint)],
-        None => vec![String::new(), format_verdict(summary, options.is_merge, paint)],
-    };
-    if let [variant] = summary.lanes.as_slice() {
-        let covered = exhaustive::describe_coverage(summary, variant);
-        lines.extend(covered.iter().map(|line| format!("  {line}")));
+    let mut lines = report.format_text(summary, options, console.paint);
+    lines.extend(coverage.map(|coverage| coverage.format(options.out)).unwrap_or_default());
+    let commands = report.list_next_commands(summary, options, &console.program);
+    if !commands.is_empty() {
+        lines.push(String::new());
     }
+    for NextCommand { label, command } in commands {
+        lines.push(format!("{}{command}", console.paint.bold(&format!("{label:<8}"))));
+    }
+    lines.iter().try_for_each(|line| console.print_line(line))
+}
+
+pub(super) fn format_groups(
+    summary: &Summary,
+    options: &ReportOptions<'_>,
+    paint: OutputStyle,
+) -> Vec<String> {
+    let mut lines = Vec::new();
     for (index, group) in summary.groups.iter().enumerate() {
         let (before, file) =
             (Vec::from_iter(&summary.groups[..index]), plan_file_path(group, options.out));
@@ -133,22 +164,12 @@ pub(super) fn print_sweep_report(
         let obstacles = options.obstacles.get(&group.stem).map_or(&[][..], Vec::as_slice);
         lines.extend(format_obstacles(obstacles, 5, paint).iter().map(|line| paint.dim(line)));
     }
-    if let Some(test) = &options.test {
-        lines.extend(test.format_details(summary, options.out, paint));
-    } else {
-        lines.extend(format_variants(summary, paint));
-        let gaps: Vec<Gap> =
-            summary.lanes.iter().flat_map(|it| printed_gaps(summary, it)).collect();
-        lines.extend(tally::format_gap_hint(&gaps, paint));
-    }
-    lines.extend(unshrunk_warning(summary, options));
-    lines.extend(coverage.map(|coverage| coverage.format(options.out)).unwrap_or_default());
-    lines.extend(format_next_commands(summary, options, console));
-    lines.iter().try_for_each(|line| console.print_line(line))
+    lines
 }
 
 fn print_json(
     summary: &Summary,
+    report: &dyn Report,
     coverage: Option<&CoverageSummary>,
     options: &ReportOptions<'_>,
     console: &mut Console<'_>,
@@ -162,93 +183,10 @@ fn print_json(
     if let Some(coverage) = coverage {
         console.print_line(&coverage.to_json().to_string())?;
     }
-    if let Some(test) = &options.test {
-        let mut line = json!(test);
-        line["version"] = VERSION.into();
-        line["kind"] = "test".into();
-        console.print_line(&line.to_string())?;
-    }
-    console.print_line(&summary_json(summary, options).to_string())
-}
-
-fn format_variants(summary: &Summary, paint: OutputStyle) -> Vec<String> {
-    match summary.lanes.as_slice() {
-        [variant] => [
-            format_coverage_rows(&variant.tally, paint),
-            tally::format_gaps(&printed_gaps(summary, variant), paint),
-        ]
-        .concat(),
-        variants => {
-            let width = variants
-                .iter()
-                .map(|variant| variant_name(variant).chars().count())
-                .max()
-                .unwrap_or(0);
-            let lines = |variant: &VariantSummary| {
-                let gaps = tally::format_gaps(&printed_gaps(summary, variant), paint)
-                    .into_iter()
-                    .map(|line| format!("  {line}"));
-                let covered = exhaustive::describe_coverage(summary, variant)
-                    .into_iter()
-                    .map(|line| format!("    {line}"));
-                let head = format_variant_line(summary, variant, width, paint);
-                std::iter::once(head).chain(covered).chain(gaps)
-            };
-            variants.iter().flat_map(lines).collect()
-        }
-    }
-}
-
-fn format_verdict(summary: &Summary, is_merge: bool, paint: OutputStyle) -> String {
-    let total: u64 = summary.lanes.iter().map(|variant| variant.tally.runs).sum();
-    let total = format_count(total, "run");
-    let new_groups: Vec<&Finding> =
-        summary.groups.iter().filter(|group| group.is_new_failure()).collect();
-    let expected: u64 = summary.lanes.iter().map(|variant| variant.tally.as_expected).sum();
-    let missing_violations =
-        summary.lanes.iter().filter(|variant| variant.tally.lacks_expected_violation()).count();
-    let head = match sweep_exit_code(summary) {
-        _ if !new_groups.is_empty() => {
-            let groups = format_count(new_groups.len() as u64, "group");
-            let runs = new_groups.iter().map(|group| group.runs).sum::<u64>();
-            let head = paint.failure(&format!("{groups} of failures"));
-            let resumed = match new_groups.iter().filter(|group| group.runs == 0).count() {
-                0 => String::new(),
-                count => format!("; {count} found only by a killed sweep"),
-            };
-            format!("{head} in {} of {total}{resumed}", format_number(runs))
-        }
-        Exit::Undecided => format!("{}: {total}", paint.warning("undecided")),
-        Exit::Fine if missing_violations > 0 => {
-            let head = paint.warning("passed without the expected violation");
-            format!("{head}: {total}; `squall merge` fails unless another shard has it")
-        }
-        Exit::Fine if expected > 0 => {
-            let head = paint.success("VIOLATED as expected");
-            format!("{head}: in {} of {total}", format_number(expected))
-        }
-        Exit::Fine => format!("{}: {total}", paint.success("passed")),
-        _ if !summary.lanes.iter().any(|variant| has_unmet_expectations(summary, variant)) => {
-            format!("{}: {total}", paint.failure(DENIED_VERDICT))
-        }
-        _ if missing_violations > 0 => {
-            let scope = match summary.lanes.len() {
-                1 => String::new(),
-                variants => format!(
-                    " in {missing_violations} of {}",
-                    format_count(variants as u64, "scenario")
-                ),
-            };
-            let head = paint.failure(&format!("the expected violation did not occur{scope}"));
-            format!("{head}: {total}")
-        }
-        _ => format!("{}: {total}", paint.failure("passed, but vacuous")),
-    };
-    match summary.state {
-        SweepStatus::Interrupted if is_merge => format!("{}, {head}", paint.warning("incomplete")),
-        SweepStatus::Interrupted => format!("{}, {head}", paint.warning("interrupted")),
-        SweepStatus::Running | SweepStatus::Finished => head,
-    }
+    report
+        .to_json(summary, options)
+        .iter()
+        .try_for_each(|line| console.print_line(&line.to_string()))
 }
 
 /// Returns true if the group matches the baseline only by its signature.
@@ -350,136 +288,59 @@ fn describe_shortest_run(group: &Finding, faults: Option<u64>) -> String {
     )
 }
 
-fn format_coverage_rows(tally: &Tally, paint: OutputStyle) -> Vec<String> {
-    let rows = tally::format_rows(tally, tally::coverage_rows(tally), paint);
-    std::iter::once(String::new()).chain(rows).collect()
-}
-
-fn printed_gaps(summary: &Summary, variant: &VariantSummary) -> Vec<Gap> {
-    let mut new_groups = summary.groups.iter().filter(|group| group.is_new_failure());
-    let has_failed = variant.tally.passed < variant.tally.runs;
-    tally::select_gaps(
-        &variant.tally,
-        coverage_gaps(summary, variant),
-        has_failed && new_groups.any(|group| group.scenario == variant.scenario),
-    )
-}
-
 /// Returns a warning if shrinking stopped early.
-fn unshrunk_warning(summary: &Summary, options: &ReportOptions<'_>) -> Option<String> {
+pub(super) fn unshrunk_warning(summary: &Summary, remedy: &str) -> Option<String> {
     let remaining = format_count(summary.unshrunk, "run");
     let hint = match summary.state {
-        SweepStatus::Interrupted => "",
-        _ if options.test.is_some() => "; `squall shrink REPRO` continues",
-        SweepStatus::Running | SweepStatus::Finished => "; raise --shrink-for",
+        SweepStatus::Interrupted => String::new(),
+        SweepStatus::Running | SweepStatus::Finished => format!("; {remedy}"),
     };
     (summary.unshrunk > 0).then(|| format!("  no time to shrink {remaining} fully{hint}"))
 }
 
-fn variant_name(variant: &VariantSummary) -> String {
+pub(super) fn variant_name(variant: &VariantSummary) -> String {
     let cell: String = variant.cell.iter().map(|(key, value)| format!(" {key}={value}")).collect();
     format!("{}{cell}", variant.scenario)
 }
 
-/// Formats the one-line result of a variant in a sweep over several variants.
-fn format_variant_line(
-    summary: &Summary,
-    variant: &VariantSummary,
-    width: usize,
-    paint: OutputStyle,
-) -> String {
-    let tally = &variant.tally;
-    let runs = format_count(tally.runs, "run");
-    let failed = tally.runs - tally.passed - tally.as_expected;
-    let head = match () {
-        () if tally.runs == 0 => paint.warning("not run"),
-        () if failed > 0 => paint.failure(&format!("{} failed", format_number(failed))),
-        () if tally.is_cut_short() => paint.warning("undecided"),
-        () if lacks_expected_violation(summary, variant) => {
-            paint.failure("the expected violation did not occur")
-        }
-        () if has_unmet_expectations(summary, variant) => paint.failure("vacuous"),
-        () if has_denied_warning(summary, variant) => paint.failure(DENIED_VERDICT),
-        () if tally.as_expected > 0 => {
-            paint.success(&format!("VIOLATED as expected in {}", format_number(tally.as_expected)))
-        }
-        () => paint.success("passed"),
-    };
-    let elapsed = match tally.wall_ns {
-        0 => String::new(),
-        wall => format!(" in {}", format_duration(wall)),
-    };
-    format!("  {:<width$}  {head}, {runs}{elapsed}", variant_name(variant))
-}
-
-/// Formats the suggested follow-up commands for rerunning, replaying, shrinking or explaining a
-/// failure.
-fn format_next_commands(
+/// Lists the commands for rerunning, replaying, shrinking or explaining a failure. For a group that
+/// `suggests_verify` accepts, exporting and verifying replace the last two.
+pub(super) fn list_failure_commands(
     summary: &Summary,
     options: &ReportOptions<'_>,
-    console: &Console<'_>,
-) -> Vec<String> {
-    let groups = summary.groups.iter().filter(|group| group.is_new_failure() || !group.known);
-    let mut commands: Vec<String> = groups
-        .clone()
-        .take(MAX_RERUN_COMMANDS)
-        .map(|group| format_rerun_command(summary, group, options, &console.program))
-        .collect();
-    let has_passed = match options.test {
-        Some(_) => summary.exit == Exit::Fine.code(),
-        None => sweep_exit_code(summary) == Exit::Fine,
-    };
+    program: &str,
+    has_passed: bool,
+    suggests_verify: &dyn Fn(&Finding) -> bool,
+) -> Vec<NextCommand> {
+    let mut groups = summary.groups.iter().filter(|group| group.is_new_failure() || !group.known);
+    let mut commands = Vec::new();
+    let mut add = |label, command| commands.push(NextCommand { label, command });
+    for group in groups.clone().take(MAX_RERUN_COMMANDS) {
+        add("again", format_rerun_command(summary, group, options, program));
+    }
     if !summary.groups.iter().any(Finding::is_new_failure) && !has_passed {
-        commands.push(options.command.clone());
+        add("again", options.command.clone());
     }
-    let line = |name: &str, command: &str| {
-        format!("{}{command}", console.paint.bold(&format!("{name:<8}")))
-    };
-    let mut lines: Vec<String> = commands.iter().map(|command| line("again", command)).collect();
     let has_plan_file = |group: &&Finding| Path::new(&plan_file_path(group, options.out)).is_file();
-    if let Some(first) = groups.clone().next().filter(has_plan_file) {
-        let (program, file) =
-            (&console.program, shell_quote_path(&plan_file_path(first, options.out)));
-        let flags = options.limit.map(LimitArgs::format_flags).unwrap_or_default();
-        lines.push(line("watch", &format!("{program} replay {file}{flags}")));
-        // A run without a verdict has no violation to shrink or explain.
-        if !matches!(first.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps) {
-            let is_pairs = summary.swept.strategy == SweepStrategy::Pairs.name();
-            let (name, verb) = if is_pairs || options.test.is_some() && first.shrunk.is_none() {
-                ("fixed?", "verify")
-            } else if first.shrunk.is_some() {
-                ("why", "explain")
-            } else {
-                ("smaller", "shrink")
-            };
-            if verb == "verify" {
-                lines.push(line(
-                    "issue",
-                    &format!("{program} export {file} --format markdown{flags}"),
-                ));
-            }
-            lines.push(line(name, &format!("{program} {verb} {file}{flags}")));
+    let Some(first) = groups.next().filter(has_plan_file) else { return commands };
+    let file = shell_quote_path(&plan_file_path(first, options.out));
+    let flags = options.limit.map(LimitArgs::format_flags).unwrap_or_default();
+    add("watch", format!("{program} replay {file}{flags}"));
+    // A run without a verdict has no violation to shrink or explain.
+    if !matches!(first.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps) {
+        if suggests_verify(first) {
+            add("issue", format!("{program} export {file} --format markdown{flags}"));
+            add("fixed?", format!("{program} verify {file}{flags}"));
+        } else if first.shrunk.is_some() {
+            add("why", format!("{program} explain {file}{flags}"));
+        } else {
+            add("smaller", format!("{program} shrink {file}{flags}"));
         }
-        let dir = shell_quote_path(options.out);
-        lines.push(line("triage", &format!("{program} replay {dir}{flags}")));
-        lines.push(line("report", &format!("{program} report {dir}{flags}")));
     }
-    if lines.is_empty() && options.test.is_some() {
-        let dir = shell_quote_path(options.out);
-        lines.push(line("report", &format!("{} report {dir}", console.program)));
-    } else if lines.is_empty() && is_plain_pass(summary) {
-        lines
-            .push(line("next", "in Rust protocols, `--strategy portfolio` finds rare bugs sooner"));
-    }
-    let blank = (!lines.is_empty()).then(String::new);
-    blank.into_iter().chain(lines).collect()
-}
-
-/// Returns true if the sweep used the uniform strategy and passed without any finding.
-fn is_plain_pass(summary: &Summary) -> bool {
-    summary.swept.strategy == StrategyKind::Uniform.name()
-        && summary.groups.is_empty()
-        && sweep_exit_code(summary) == Exit::Fine
+    let dir = shell_quote_path(options.out);
+    add("triage", format!("{program} replay {dir}{flags}"));
+    add("report", format!("{program} report {dir}{flags}"));
+    commands
 }
 
 /// Returns the command that repeats a group's shortest run. The command uses the plan file if it
@@ -557,21 +418,20 @@ fn exhaustive_json(summary: &Summary, variant: &VariantSummary) -> Option<Value>
     }))
 }
 
-fn summary_json(summary: &Summary, options: &ReportOptions<'_>) -> Value {
+/// Returns the last line of `--json`. `gaps` is indexed by [`variant_name`].
+pub(super) fn summary_json(
+    summary: &Summary,
+    gaps: Map<String, Value>,
+    options: &ReportOptions<'_>,
+) -> Value {
     let sum = |field: fn(&Tally) -> u64| -> u64 {
         summary.lanes.iter().map(|variant| field(&variant.tally)).fold(0, u64::saturating_add)
     };
-    // A test has its gaps in its own line.
-    let lanes = if options.test.is_some() { &[] } else { &summary.lanes[..] };
-    let gaps = lanes.iter().filter(|variant| !variant.tally.gaps().is_empty());
-    let gaps: serde_json::Map<String, Value> = gaps
-        .map(|variant| (variant_name(variant), tally::gaps_json(&coverage_gaps(summary, variant))))
-        .collect();
     let mut crashes: Option<CrashLosses> = None;
     for losses in summary.lanes.iter().filter_map(|variant| variant.tally.crash_losses()) {
         crashes.get_or_insert_default().merge(losses);
     }
-    let mut observations = serde_json::Map::new();
+    let mut observations = Map::new();
     for variant in &summary.lanes {
         let totals = variant.tally.observations();
         if !totals.is_empty() {

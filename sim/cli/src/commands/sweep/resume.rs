@@ -73,8 +73,8 @@ pub(super) fn rerun_saved_repros<'a>(
     Ok(findings)
 }
 
-/// Reruns a repro and returns its finding, or `None` if the run passes or the protocol is no longer
-/// in the catalogue.
+/// Reruns a repro and returns its finding, or `None` if the run passes or is abandoned, or the
+/// protocol is no longer in the catalogue.
 fn rerun_repro(
     catalogue: &Catalogue,
     repro: &Repro,
@@ -82,7 +82,11 @@ fn rerun_repro(
     watchdog: &mut squall_explore::watchdog::Watchdog,
 ) -> Result<Option<Finding>, CliError> {
     let Some(subject) = catalogue.subject(&repro.plan.scenario.protocol) else { return Ok(None) };
-    let run = host.run(subject, repro.plan.clone(), None, watchdog)?;
+    let run =
+        match host.run_with_handles(subject, repro.plan.clone(), None, watchdog, &host.handles()) {
+            Err(_) if host.is_cancelled() => return Ok(None),
+            result => result?,
+        };
     let finding = Finding::from_run(&repro.origin.scenario, &run);
     // Shrinking may have changed the plan's seed, so report the original seed.
     let seed = repro.origin.seed.parse();

@@ -7,7 +7,7 @@ use crate::host::exit::CliError;
 use crate::output::formatting::format_count;
 use squall_engine::subject::{PlanKey, ProgramPlan};
 use squall_explore::Executor;
-use squall_explore::repro::Origin;
+use squall_explore::repro::{Origin, Repro};
 use squall_explore::shrink::Obstacle;
 use squall_explore::sweep::{
     FailureGroup, Finding, Findings, MergedGroups, Sample, ShrinkOptions, SweepEnvironment,
@@ -145,8 +145,17 @@ impl Finalizer<'_> {
             (Some(plan), Some(subject)) => {
                 let origin = Origin { seed: finding.seed.to_string(), ..repro.origin.clone() };
                 let watchdog = self.host.watchdog(0);
-                &Executor::new(subject, self.host.clock, watchdog)
-                    .record_repro(plan.clone(), origin)?
+                let recorded = Executor::new(subject, self.host.clock, watchdog)
+                    .with_handles(&self.host.handles())
+                    .record_repro(plan.clone(), origin.clone());
+                &match recorded {
+                    // The shrinker has confirmed the plan, so only its digests are missing.
+                    Err(_) if self.host.is_cancelled() => {
+                        let Finding { signature, sentence, .. } = finding;
+                        Repro::from_violation(plan.clone(), origin, signature, sentence)
+                    }
+                    result => result?,
+                }
             }
             _ => &**repro,
         };

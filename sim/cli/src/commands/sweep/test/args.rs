@@ -32,7 +32,7 @@ pub(crate) struct TestArgs {
     /// Add new findings to the baseline file.
     #[arg(long, requires = "baseline", help_heading = heading::FAILURES)]
     write_baseline: bool,
-    /// Start no run after this long, which includes the trial of --api.
+    /// End after this long, which includes the trial of --api. Runs in progress are abandoned.
     #[arg(long = "for", value_name = "TIME", default_value = "10m")]
     #[arg(help_heading = heading::EXECUTION)]
     time_limit: String,

@@ -2,32 +2,41 @@
 //! previous one in its output directory.
 
 mod args;
+mod budget;
 mod operations;
 mod printing;
+mod recorder;
+mod report;
 mod tried;
 mod verdict;
 
 pub(crate) use args::TestArgs;
 pub(super) use tried::SeedQueue;
-pub(super) use verdict::sort_groups;
 
 use super::experiments::{Dispatcher, Warning};
-use super::{PreparedSweep, SweepSettings, pairs, read_known_failures, run_sweep, shard};
+use super::host::SweepHost;
+use super::runner::{self, Runner, read_known_failures};
+use super::shrinking::ShrinkMode;
+use super::{SweepArgs, SweepSettings, pairs, shard};
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
+use crate::ops::api::TrialLimit;
+use crate::ops::cancellation::cancel_when;
 use crate::ops::inputs::{self, TriedScenario};
 use crate::ops::test_result::{TestResult, WARNINGS_DIRECTORY, warning_file};
+use budget::{Budget, GRACE};
 use operations::Inventory;
+use recorder::Recorder;
 use squall_config::programs::Config;
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::Planner;
 use squall_experiments::{Search, Selection};
 use squall_explore::Tally;
 use squall_explore::files;
-use squall_explore::repro::{Repro, StoredRepro};
-use squall_explore::sweep::{Finding, KnownFailures, OutputDir, Shard, Sweep, Variant};
+use squall_explore::sweep::{Finding, KnownFailures, OutputDir, Shard, Variant};
 use std::path::Path;
+use std::sync::OnceLock;
 use std::time::Duration;
 use tried::{Tried, TriedFile};
 
@@ -35,8 +44,8 @@ use tried::{Tried, TriedFile};
 const TURNS: u32 = 5;
 
 /// What a test adds to its sweep.
-pub(super) struct Test {
-    pub(super) command: String,
+struct Test {
+    command: String,
     scenario: String,
     inventory: Inventory,
     tried: TriedFile,
@@ -47,33 +56,32 @@ pub(super) struct Test {
 /// Runs `squall test` and returns the exit code.
 pub(crate) fn test(
     catalogue: &Catalogue,
-    own: &TestArgs,
+    args: &TestArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    let mut options = own.to_sweep();
+    let mut options = args.to_sweep();
     let mut settings = SweepSettings::new(&options)?;
     let time_limit = settings.time_limit.unwrap_or_default();
-    let deadline = (console.clock)().saturating_add(time_limit);
     // Bad input is reported before the API trial, which can take minutes.
     let shard = shard::resolve_shard(options.shard.as_deref(), console.environment)?;
-    let (out, sets) = (Path::new(&options.out), options.settings());
-    let tried = TriedFile::read(out)?;
+    let budget = Budget::new((console.clock)(), time_limit, settings.shrink_mode(shard));
+    let tried = TriedFile::read(Path::new(&options.out))?;
     read_known_failures(&options)?;
     let TriedScenario { name, planner, derivation } =
-        inputs::select_programs(catalogue, &own.scenario, &sets, deadline, out, console)?;
+        try_scenario(catalogue, &options, &budget, console)?;
     let mut test = Test {
-        command: own.format_command(&console.program),
+        command: args.format_command(&console.program),
         scenario: name,
         initial: TestResult { is_trial_unfinished: derivation.was_stopped, ..Default::default() },
         inventory: Inventory { derivation, ..Inventory::default() },
         tried,
     };
     let Some(mut planner) = planner else {
-        return super::report_without_runs(&options, &settings, shard, &test, console);
+        return test.end_early(&Runner::open(catalogue, &options, &settings, console)?, console);
     };
     let Inventory { config, only, .. } = &mut test.inventory;
     *config = Config::of_plan(&planner.plan(0)?).unwrap_or_default();
-    *only = operations::select(&own.only, config)?;
+    *only = operations::select(&args.only, config)?;
     if !only.is_empty() {
         let (mix, mut document) = (operations::to_mix(only, config), planner.document().clone());
         document.set(&mix)?;
@@ -86,14 +94,32 @@ pub(crate) fn test(
         test.initial.denied.extend(checks.denies(code).then(|| code.to_string()));
     }
     if test.result_without_runs().has_only_failing_writes() {
-        return super::report_without_runs(&options, &settings, shard, &test, console);
+        return test.end_early(&Runner::open(catalogue, &options, &settings, console)?, console);
     }
     let turn = time_limit / TURNS * settings.jobs as u32;
     let (variants, dispatcher) = test.prepare(planner, shard, turn, console)?;
-    settings.time_limit = Some(deadline.saturating_sub((console.clock)()));
-    let prepared =
-        PreparedSweep { settings, variants, dispatcher: Some(dispatcher), test: Some(test) };
-    run_sweep(catalogue, &options, prepared, console)
+    settings.time_limit = Some(budget.deadline.saturating_sub((console.clock)()));
+    let runner = Runner::open(catalogue, &options, &settings, console)?;
+    test.run(&runner, variants, &dispatcher, &budget, console)
+}
+
+/// Loads the scenario, and runs its API trial within the budget.
+fn try_scenario<'a>(
+    catalogue: &'a Catalogue,
+    options: &SweepArgs,
+    budget: &Budget,
+    console: &mut Console<'_>,
+) -> Result<TriedScenario<'a>, CliError> {
+    let (clock, interrupted, interrupted_at) =
+        (console.clock, console.interrupted, OnceLock::new());
+    let end = budget.trial_end(clock());
+    let is_overdue =
+        || clock() >= end || interrupted() && clock() >= *interrupted_at.get_or_init(clock) + GRACE;
+    cancel_when(&is_overdue, |job| {
+        let limit = TrialLimit { is_due: &|| interrupted() || clock() >= budget.deadline, job };
+        let (out, sets) = (Path::new(&options.out), options.settings());
+        inputs::select_programs(catalogue, &options.scenarios[0], &sets, limit, out, console)
+    })
 }
 
 impl Test {
@@ -114,10 +140,11 @@ impl Test {
         };
         let seeds = SeedQueue::new(seeds, planner.plan(0)?, shard);
         let (mut planners, mut search) = (Vec::new(), None);
-        if let Ok((without_faults, own)) = pairs::plan_search(&planner, 0, selection, experiments)?
+        if let Ok((without_faults, planned)) =
+            pairs::plan_search(&planner, 0, selection, experiments)?
         {
             planners.push(without_faults);
-            search = Some(own);
+            search = Some(planned);
         }
         planners.push(planner);
         self.initial.has_experiments = search.is_some();
@@ -133,18 +160,56 @@ impl Test {
         Ok((variants, Dispatcher::new(search, Some(seeds), turn, console.clock)))
     }
 
-    pub(super) fn scenario(&self) -> &str {
-        &self.scenario
+    fn run(
+        &self,
+        runner: &Runner<'_>,
+        variants: Vec<Variant<'_>>,
+        dispatcher: &Dispatcher<'_>,
+        budget: &Budget,
+        console: &mut Console<'_>,
+    ) -> Result<Exit, CliError> {
+        let (clock, interrupted, host) = (console.clock, console.interrupted, runner.host(console));
+        // The first line of a test's standard output is its result.
+        console.eprint_line(&runner.format_heading(&format!("test · {}", self.scenario)));
+        let mut search = runner::Search::Experiments(dispatcher);
+        let sweep = cancel_when(interrupted, |job| {
+            runner.prepare(variants, &search, &SweepHost { job: Some(job), ..host }, console)
+        })?;
+        let recorder = Recorder::new(&self.scenario, &self.tried, dispatcher, budget);
+        let is_search_over =
+            || interrupted() || clock() >= budget.search_end() && !dispatcher.is_repeating();
+        let ended = cancel_when(&is_search_over, |job| {
+            let host = SweepHost { job: Some(job), observer: Some(&recorder), ..host };
+            runner.search(&sweep, &mut search, &host, console)
+        })?;
+        let seeds = ended.progress.tallies.last().expect("a test has seeds");
+        let mut result = self.result(dispatcher, seeds, &runner.known);
+        result.lines.extend(recorder.into_lines());
+        let (mut mode, mut deadline) = (runner.settings.shrink_mode(runner.shard), None);
+        if let ShrinkMode::Shrink(limit) = &mut mode {
+            *limit = budget.shrink_time(clock());
+            deadline = Some(budget.measuring_end());
+        }
+        cancel_when(&|| interrupted() || clock() >= budget.end(), |job| {
+            let host = SweepHost { job: Some(job), deadline, ..host };
+            runner.finish(ended, &host, mode, &mut result, self.command.clone(), console)
+        })
     }
 
-    pub(super) fn result_without_runs(&self) -> TestResult {
+    /// Reports a test whose trial is unfinished, or whose operations are not worth any run.
+    fn end_early(self, runner: &Runner<'_>, console: &mut Console<'_>) -> Result<Exit, CliError> {
+        let mut result = self.result_without_runs();
+        runner.finish_without_runs(self.scenario, &mut result, self.command, console)
+    }
+
+    fn result_without_runs(&self) -> TestResult {
         let mut result = self.initial.clone();
         self.inventory.complete(&mut result.coverage, &Tally::default());
         result
     }
 
     /// Returns the coverage so far. `seeds` is the tally of the seeds.
-    pub(super) fn result(
+    fn result(
         &self,
         dispatcher: &Dispatcher<'_>,
         seeds: &Tally,
@@ -166,21 +231,6 @@ impl Test {
         result.warnings.sort_by_key(|warning| (warning.known, warning.stem.clone()));
         result
     }
-
-    /// Stores what has been tried. A write error is recorded in `dir`.
-    pub(super) fn save_progress(&self, dispatcher: &Dispatcher<'_>, dir: &OutputDir) {
-        let mut file = self.tried.clone();
-        let (tried, state) =
-            (file.scenarios.entry(self.scenario.clone()).or_default(), dispatcher.state());
-        if let Some(search) = &state.search {
-            tried.experiments = search.history();
-        }
-        if let Some(seeds) = &state.seeds {
-            tried.seeds = seeds.history.clone();
-        }
-        drop(state);
-        dir.record_error(file.write(dir));
-    }
 }
 
 /// Writes the repro of a warning. A write error is recorded in `dir`.
@@ -190,13 +240,4 @@ pub(super) fn write_warning(dir: &OutputDir, warning: &Finding, text: &str) {
     let created = created.map_err(|error| files::format_write_error(&directory, &error));
     let path = dir.file_path(&warning_file(warning));
     dir.record_message(created.and_then(|()| files::write(&path, text)));
-}
-
-pub(super) fn write_warnings(dispatcher: &Dispatcher<'_>, sweep: &Sweep<'_>, dir: &OutputDir) {
-    for Warning { finding, plan, .. } in &dispatcher.state().warnings {
-        let origin = sweep.lanes[0].origin(finding.seed, &sweep.sets);
-        let repro =
-            Repro::from_violation(plan.clone(), origin, &finding.signature, &finding.sentence);
-        write_warning(dir, finding, &StoredRepro::new(repro, false).to_json());
-    }
 }

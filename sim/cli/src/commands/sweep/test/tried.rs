@@ -70,8 +70,8 @@ pub(super) struct SeedHistory {
 pub(in crate::commands::sweep) struct SeedQueue {
     pub(super) history: SeedHistory,
     shard: Shard,
-    /// The first seed that this test has not inherited.
-    first_new: u64,
+    /// The new seeds that have started, and whether each has ended.
+    started: BTreeMap<u64, bool>,
     repetitions: Vec<u64>,
 }
 
@@ -89,7 +89,17 @@ impl SeedQueue {
         let mut repetitions = Vec::from_iter(history.failures.values().copied());
         repetitions.sort_unstable_by(|one, other| other.cmp(one));
         repetitions.dedup();
-        SeedQueue { first_new: history.next, history, shard, repetitions }
+        SeedQueue { started: BTreeMap::new(), history, shard, repetitions }
+    }
+
+    /// Returns the history with which the next test begins at the first seed that has not ended.
+    pub(super) fn to_stored(&self) -> SeedHistory {
+        let mut history = self.history.clone();
+        for (seed, has_ended) in self.started.iter().skip_while(|(_, has_ended)| **has_ended) {
+            history.next = history.next.min(*seed);
+            history.count -= u64::from(*has_ended);
+        }
+        history
     }
 
     pub(in crate::commands::sweep) fn has_repetitions(&self) -> bool {
@@ -106,11 +116,13 @@ impl SeedQueue {
             seed = seed.saturating_add(count);
         }
         self.history.next = seed.saturating_add(1);
+        self.started.insert(seed, false);
         seed
     }
 
     pub(in crate::commands::sweep) fn record(&mut self, seed: u64, run: &FinishedRun) {
-        if seed >= self.first_new {
+        if self.started.get(&seed) == Some(&false) {
+            self.started.insert(seed, true);
             self.history.count = self.history.count.saturating_add(1);
         }
         self.history.failures.retain(|_, failed| *failed != seed);

@@ -169,6 +169,7 @@ impl TestResult {
         let operations = &self.coverage.operations;
         let working = operations.values().filter(|own| own.works == Some(true)).count() as u64;
         match operations.len() as u64 {
+            0 if self.is_trial_unfinished => "no operation is ready".to_string(),
             0 => "there are no operations".to_string(),
             all if self.is_trial_unfinished => {
                 format!("none of {} is ready", format_count(all, "operation"))
@@ -199,7 +200,7 @@ impl TestResult {
     }
 
     /// Sets the notices and the headline, and returns the exit code.
-    pub(in crate::commands::sweep) fn conclude(&mut self, summary: &Summary) -> Exit {
+    pub(super) fn decide(&mut self, summary: &Summary) -> Exit {
         let new_groups = summary.groups.iter().filter(|group| group.is_new_failure());
         let mut exit =
             new_groups.fold(Exit::Fine, |exit, group| exit.max_severity(group.judgement.into()));
