@@ -11,7 +11,7 @@ use squall_engine::subject::PlanError;
 use squall_experiments::{ExperimentResult, Next, Search, Ticket, TimeLimit, record_failure};
 use squall_explore::FinishedRun;
 use squall_explore::sweep::{Finding, RunFeedback, Strategy, Task, Variant};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{self, ThreadId};
 use std::time::Duration;
@@ -43,6 +43,8 @@ pub(super) struct State {
     running: BTreeMap<u64, (Work, Duration)>,
     /// The result of each worker thread's latest run, until the search has recorded it.
     results: Vec<(ThreadId, ExperimentResult)>,
+    /// The running tasks that repeat a finding of an earlier test.
+    repeating: BTreeSet<u64>,
     /// The time limit of a test, and the value of the clock at which its search ends.
     limit: Duration,
     pub(super) search_end: Duration,
@@ -52,6 +54,11 @@ impl State {
     fn take_result(&mut self) -> ExperimentResult {
         let index = self.results.iter().position(|(owner, _)| *owner == thread::current().id());
         index.map(|index| self.results.remove(index).1).unwrap_or_default()
+    }
+
+    fn has_repetitions(&self) -> bool {
+        self.search.as_ref().is_some_and(Search::has_repetitions)
+            || self.seeds.as_ref().is_some_and(SeedQueue::has_repetitions)
     }
 
     fn time_limit(&self, now: Duration) -> Option<TimeLimit> {
@@ -104,9 +111,13 @@ impl<'a> Dispatcher<'a> {
 
     /// Returns true if a finding of an earlier test has yet to be repeated.
     pub(super) fn has_repetitions(&self) -> bool {
+        self.state().has_repetitions()
+    }
+
+    /// Returns true until the last repetition of an earlier finding has ended.
+    pub(super) fn is_repeating(&self) -> bool {
         let state = self.state();
-        state.search.as_ref().is_some_and(Search::has_repetitions)
-            || state.seeds.as_ref().is_some_and(SeedQueue::has_repetitions)
+        state.has_repetitions() || !state.repeating.is_empty()
     }
 
     /// Completes the plan of an experiment that has failed. For one that has only warned, `squall
@@ -157,15 +168,18 @@ impl Strategy for &Dispatcher<'_> {
         let state = &mut *guard;
         let is_experiment = state.search.is_some() && task.lane == 0;
         let limit = state.time_limit(now);
+        let repetition = state.has_repetitions().then_some(task.number);
         match (state.peek(now), &mut state.search, &mut state.seeds) {
             (Next::Seed, _, Some(seeds)) if !is_experiment => {
                 let seed = seeds.start_next();
+                state.repeating.extend(repetition);
                 state.running.insert(task.number, (Work::Seed(seed), now));
                 drop(guard);
                 return variant.planner.plan(seed).map(Some);
             }
             (Next::Experiment, Some(search), _) if is_experiment => {
                 let (ticket, plan) = search.start_next(limit).expect("an experiment is due");
+                state.repeating.extend(repetition);
                 state.running.insert(task.number, (Work::Experiment(ticket.into()), now));
                 return Ok(Some(plan));
             }
@@ -186,6 +200,7 @@ impl Strategy for &Dispatcher<'_> {
     fn lesson(&self, task: Task, run: &FinishedRun, states: Vec<u64>) -> RunFeedback {
         let state = &mut *self.state();
         let (work, began) = state.running.remove(&task.number).expect("the task was planned here");
+        state.repeating.remove(&task.number);
         let elapsed = (self.clock)().saturating_sub(began);
         let result = state.take_result();
         match (work, &mut state.search, &mut state.seeds) {
