@@ -9,9 +9,9 @@ pub(crate) mod shares;
 pub(crate) mod summary;
 
 use crate::data::{BURST_REQUESTS, Experiment, ExperimentResult, FindingKey, Identity, hash};
-use crate::kinds::plan_all;
 use crate::kinds::planning::{Planning, Selection};
 use crate::kinds::work::{Area, Continuation, Entry, Pass, SharedResult, Work};
+use crate::kinds::{Name, plan_all};
 use crate::run::control_plans::to_base;
 use history::{History, Unconfirmed};
 use queue::Queue;
@@ -214,7 +214,10 @@ impl Search {
         }
         let has_started = self.history.has_just_tried(identity) || self.running.contains(&identity);
         let is_due = !has_started && (!is_covered || self.history.is_complete);
-        self.queue.add(identity, entry, is_due.then(|| self.history.last_tried(identity)));
+        // The experiments that have waited longest may need any survey.
+        let is_survey = entry.schedule.name() == Name::SURVEY;
+        let last_tried = if is_survey { 0 } else { self.history.last_tried(identity) };
+        self.queue.add(identity, entry, is_due.then_some(last_tried));
     }
 
     /// Plans work whose needs have ended, and otherwise keeps it.

@@ -7,9 +7,11 @@ use std::collections::BTreeMap;
 /// The position of an experiment among those of its area. Lower ones run first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
-    pass: Pass,
+    /// Each new build gets the first pass, and then continues the later ones where the last stopped.
+    is_later: bool,
     can_wait: bool,
     last_tried: u32,
+    pass: Pass,
     rank: usize,
     /// How many experiments were queued before.
     number: u64,
@@ -42,7 +44,14 @@ impl Queue {
     fn push(&mut self, identity: Identity, last_tried: u32) {
         let Priority { pass, rank, area } = self.planned[&identity].priority;
         self.added += 1;
-        let position = Position { pass, can_wait: rank > 0, last_tried, rank, number: self.added };
+        let position = Position {
+            is_later: pass != Pass::First,
+            pass,
+            can_wait: rank > 0,
+            last_tried,
+            rank,
+            number: self.added,
+        };
         self.waiting.entry(area).or_default().insert(position, identity);
         self.positions.insert(identity, (area, position));
     }

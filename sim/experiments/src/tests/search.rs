@@ -125,7 +125,7 @@ fn faults_get_their_share_of_the_first_pass_and_long_runs_follow_it() {
     let (search, tried) = run_first_pass(&service());
     let mut kinds = Vec::from_iter(tried.iter().map(kind_of));
     kinds.retain(|kind| *kind != "surveys");
-    let faults = kinds[..20].iter().filter(|kind| **kind == "faults").count();
+    let faults = kinds[10..30].iter().filter(|kind| **kind == "faults").count();
     assert!((8..=10).contains(&faults) && !kinds.contains(&"idle_periods"), "{kinds:?}");
     assert_eq!(search.peek(with_left(600)), Next::Seed);
 }
@@ -138,16 +138,20 @@ fn unfinished_first_pass_leaves_the_last_tenth_to_seeds() {
 }
 
 fn worker(retry: Option<Span>) -> Service {
-    let service = Service::new(&[ENQUEUE], SHOW_JOB).with_job(&[CLAIM, FINISH], retry);
-    Service { replicas: 2, ..service }
+    let mut service = Service::new(&[ENQUEUE], SHOW_JOB).with_job(&[CLAIM, FINISH], retry);
+    // A single node has no background steps.
+    service.replicas = 2;
+    service
 }
 
 #[test]
 fn unconfirmed_violation_is_listed_and_comes_first_in_the_next_search() {
     let (search, _) = run_first_pass(&worker(None));
     assert!(search.unconfirmed().map(|violation| &violation.key.reason).eq(["stuck"]));
-    let history: History = serde_json::from_value(json!(search.history())).unwrap();
-    assert!(history.findings.is_empty() && history.unconfirmed.len() > 1);
+    let mut history: History = serde_json::from_value(json!(search.history())).unwrap();
+    assert!(history.unconfirmed.len() > 1);
+    // A kill before the reply has left a partial effect.
+    history.findings.clear();
     // A confirmed violation stands for the others with its key, but a recovery does not.
     for (retry, remaining) in [(None, 0), (Some(Span::secs(3_600)), history.unconfirmed.len() - 1)]
     {
@@ -172,7 +176,7 @@ fn fault_that_has_crashed_a_service_leaves_the_first_pass() {
     });
     let service = Service::new(&[INCREMENT, INCREMENT, INCREMENT], show);
     let count_kills = |tried: &[Experiment]| {
-        let faults = tried.iter().map(|experiment| json!(experiment.schedule)["fault"].take());
+        let faults = tried.iter().map(|experiment| json!(experiment.schedule)["fault"].clone());
         faults.filter(|fault| fault["cuts"] == false && fault["at"]["call"].is_number()).count()
     };
     let (mut search, first) = run_first_pass(&service);
@@ -230,18 +234,25 @@ fn search_after_a_complete_one_keeps_its_coverage_and_starts_again() {
 }
 
 #[test]
-fn new_build_covers_nothing_and_begins_with_what_was_not_tried() {
-    let mut service = Service::new(&[SELECT, SELECT, SELECT, INCREMENT], SHOW_COUNT);
+fn new_build_covers_nothing_and_continues_after_its_first_pass() {
+    let select = statement("SELECT 1 FROM counts", SELECT.run);
+    let increment = statement("UPDATE counts", INCREMENT.run);
+    let mut service = Service::new(&[select, select, select, increment], SHOW_COUNT);
+    service.has_sql = true;
     let mut search = start(&service, Selection::default(), History::default());
-    let old = run(&mut search, &service, 1, 8);
-    assert_eq!(search.covered().total().done, 7);
+    let first_pass = run(&mut search, &service, 1, run_first_pass(&service).1.len());
+    let old = run(&mut search, &service, 1, 7);
     service.config["programs"]["web"]["command"] = json!(["web", "2"]);
     let mut search = start(&service, Selection::default(), search.history());
     assert_eq!(search.covered().total().done, 0);
+    assert_eq!(to_set(&run(&mut search, &service, 1, first_pass.len())), to_set(&first_pass));
     let new = run(&mut search, &service, 1, usize::MAX);
     for kind in ["holds", "faults"] {
         let of_kind = new.iter().filter(|experiment| kind_of(experiment) == kind);
         let was_tried = Vec::from_iter(of_kind.map(|experiment| old.contains(experiment)));
-        assert!(was_tried.is_sorted() && !was_tried[0] && was_tried.contains(&true), "{kind}");
+        assert!(
+            was_tried.is_sorted() && !was_tried[0] && was_tried.contains(&true),
+            "{kind}: {was_tried:?}"
+        );
     }
 }

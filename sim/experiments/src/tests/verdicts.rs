@@ -100,7 +100,7 @@ fn acknowledged_write_that_a_kill_undoes_is_lost() {
         A: to db1: SELECT 1
         A: status 200
         write-lost: read/count
-        because: `GET /item` has 0 in `/count`, but the nearest sequential run, A alone, has 1. A (`POST /item`) got status 200. web1 was killed after the reply.
+        because: `GET /item` has 0 in `/count`, but the nearest sequential run, A alone, has 1. A (`POST /item`) got status 200. web1 was killed after the reply. That is still so 2h later.
     "#]].assert_eq(&service.transcript(kill(after_reply())));
 }
 

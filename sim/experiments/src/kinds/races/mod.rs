@@ -41,7 +41,7 @@ pub(super) fn plan(planning: &Planning) -> Vec<Work> {
     let surveys = planning.list_surveys(SURVEYED_PAIRS, &plain);
     work.push(Work::after(surveys, move |planning| plan_surveyed_pairs(planning, &plain)));
     let all = Vec::from_iter(planning.operations().flat_map(|name| planning.list_requests(name)));
-    let surveys = planning.list_surveys(Pass::Last.races(0), &all);
+    let surveys = planning.list_surveys(Pass::Last.races(1), &all);
     work.push(Work::after(surveys, move |planning| plan_last_pass(planning, &all)));
     work
 }

@@ -64,7 +64,7 @@ impl TestResult {
         if self.is_trial_unfinished {
             Some(notice(
                 Severity::Undecided,
-                "the time ended during the API trial; the next test continues it",
+                "the test ended during the API trial; the next test continues it",
             ))
         } else if self.has_only_failing_writes() {
             let message = "no write succeeds on its own; to log in or to set arguments, see \
@@ -73,7 +73,7 @@ impl TestResult {
         } else if has_compared {
             None
         } else if self.has_remaining() || !self.has_experiments {
-            let message = "the time ended before anything was compared; raise --for";
+            let message = "the test ended before anything was compared; raise --for";
             Some(notice(Severity::Undecided, message))
         } else {
             // Another shard may have the experiments that compare something.
