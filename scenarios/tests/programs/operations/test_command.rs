@@ -119,7 +119,7 @@ pub(crate) fn deadline_abandons_seeds_experiments_and_the_trial() {
     project.expect(&test, 4, &["no failure in 0 seeds"]);
     let tried = read_json(&project, "squall-out/tried.json");
     assert_eq!(tried["scenarios"]["it.toml"]["seeds"]["next"], 0, "the next test repeats the seed");
-    project.expect(&format!("{test} {API}"), 4, &["the time ended during the API trial"]);
+    project.expect(&format!("{test} {API}"), 4, &["the test ended during the API trial"]);
     fs::write(project.0.join("it.toml"), STOCK).expect("cannot write the scenario");
     fs::write(project.0.join("stock.py"), "while True: pass").expect("cannot write the server");
     project.expect(&test, 4, &["no failure in 0 of"]);

@@ -17,7 +17,7 @@ pub(crate) struct Access {
     /// Identifies the step in runs with other data and warmer caches, where `point` differs.
     pub(crate) key: u64,
     /// The same step as a [`Point::Shape`], if it is a decoded call.
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "is_default")]
     by_shape: Option<Point>,
     /// Tables. A statement also reads its node, which every call without tables writes.
     #[serde(default, skip_serializing_if = "is_default")]

@@ -90,12 +90,17 @@ impl Request {
         self.args.is_empty() && self.body.is_none() && !self.swaps
     }
 
-    /// Returns true for the request that stands for its operation in the first pass. For an update,
-    /// that is its first single field: the plain body can repeat the values of the creation.
+    /// Returns the request that stands for an operation in the first pass. For an update, that is
+    /// its first single field: the plain body can repeat the values of the creation.
+    pub(crate) fn typical(config: &Config, operation: &str) -> Request {
+        Request {
+            body: config.operations[operation].bodies.first().cloned(),
+            ..Request::plain(operation)
+        }
+    }
+
     pub(crate) fn is_typical(&self, config: &Config) -> bool {
-        self.args.is_empty()
-            && !self.swaps
-            && self.body.as_ref() == config.operations[&self.operation].bodies.first()
+        self.has_same_contents(&Request::typical(config, &self.operation))
     }
 
     /// Returns true if two requests differ at most in their clients and their unique values.

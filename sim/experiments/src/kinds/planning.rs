@@ -93,6 +93,11 @@ impl Planning {
         requests::list_valid(operation, &self.config.operations[operation])
     }
 
+    /// Returns the [typical](Request::typical) request of each operation, the writes first.
+    pub(crate) fn list_typical(&self) -> Vec<Request> {
+        self.operations().map(|name| Request::typical(&self.config, name)).collect()
+    }
+
     /// Returns the valid requests of an operation, and then one that is likely to be rejected.
     pub(crate) fn list_requests(&self, operation: &str) -> Vec<Request> {
         let mut all = self.list_valid(operation);

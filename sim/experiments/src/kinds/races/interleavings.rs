@@ -49,9 +49,12 @@ impl Interleaving<'_> {
         hash(&format!("{} {} {step:?}", identify(pair, &Schedule::Survey), self.first))
     }
 
-    pub(super) fn to_schedule(&self) -> Schedule {
-        self.held
-            .map_or(Schedule::Simultaneous, |access| Schedule::Hold(Hold(access.point.clone())))
+    /// `by_shape` applies only to SQL, since the shape of a route can contain an argument.
+    pub(super) fn to_schedule(&self, by_shape: bool) -> Schedule {
+        let Some(access) = self.held else { return Schedule::Simultaneous };
+        let point =
+            if by_shape && access.has_tables() { access.stable_point() } else { &access.point };
+        Schedule::Hold(Hold(point.clone()))
     }
 }
 

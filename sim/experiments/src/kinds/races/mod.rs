@@ -37,9 +37,9 @@ pub(super) const SINGLE_BURSTS: Priority = Pass::Second.races(4);
 
 pub(super) fn plan(planning: &Planning) -> Vec<Work> {
     let mut work = plan_pairs_of_writes(planning);
-    let plain = Vec::from_iter(planning.operations().map(|name| Request::plain(name)));
-    let surveys = planning.list_surveys(SURVEYED_PAIRS, &plain);
-    work.push(Work::after(surveys, move |planning| plan_surveyed_pairs(planning, &plain)));
+    let typical = planning.list_typical();
+    let surveys = planning.list_surveys(SURVEYED_PAIRS, &typical);
+    work.push(Work::after(surveys, move |planning| plan_surveyed_pairs(planning, &typical)));
     let all = Vec::from_iter(planning.operations().flat_map(|name| planning.list_requests(name)));
     let surveys = planning.list_surveys(Pass::Last.races(1), &all);
     work.push(Work::after(surveys, move |planning| plan_last_pass(planning, &all)));
@@ -57,13 +57,12 @@ fn plan_pairs_of_writes(planning: &Planning) -> Vec<Work> {
     operations.sort_by_key(|(distance, _)| *distance);
     let (mut screens, mut work) = (BTreeMap::<Priority, Vec<Vec<Request>>>::new(), Vec::new());
     for (distance, [first, second]) in operations {
-        let typical = [first, second]
-            .map(|all| all.iter().find(|request| request.is_typical(config)).unwrap_or(&all[0]));
+        let typical = [first, second].map(|all| Request::typical(config, &all[0].operation));
         let can_screen = config.compare.finally.is_empty()
             && !typical.iter().any(|request| writes_shared_data(config, &request.operation));
         if can_screen {
             let priority = if distance.is_some() { THOROUGH_SCREENS } else { UNRELATED_PAIRS };
-            screens.entry(priority).or_default().extend(list_pairs(planning, typical));
+            screens.entry(priority).or_default().extend(list_pairs(planning, typical.each_ref()));
         }
         let combinations: Vec<_> = match distance {
             None => continue,
@@ -99,7 +98,8 @@ fn plan_pairs_of_writes(planning: &Planning) -> Vec<Work> {
 }
 
 /// Returns a separate run for each interleaving of a surveyed pair, with the interleaving's pass.
-fn list_separate_runs(planning: &Planning, pair: &[Request]) -> Vec<Entry> {
+/// If `prefers_shapes` is false, all held calls are named by their indices.
+fn list_separate_runs(planning: &Planning, pair: &[Request], prefers_shapes: bool) -> Vec<Entry> {
     let (Some(one), Some(other)) = (planning.surveyed(&pair[0]), planning.surveyed(&pair[1]))
     else {
         return Vec::new();
@@ -110,13 +110,18 @@ fn list_separate_runs(planning: &Planning, pair: &[Request]) -> Vec<Entry> {
     let mut backwards = forwards.clone();
     backwards.requests.reverse();
     let bases = [forwards, backwards].map(Arc::new);
-    let to_entry = |(rank, interleaving): (usize, Interleaving<'_>)| Entry {
-        key: Some(interleaving.key(pair)),
-        ..Entry::with_schedule(
-            interleaving.pass.races(rank),
-            interleaving.to_schedule(),
-            &bases[interleaving.first],
-        )
+    // Another setup than the survey's prepares other statements, which moves the later calls.
+    let by_shape = [0, 1].map(|index| {
+        prefers_shapes && bases[0].setup != planning.config.list_setup(&[&pair[index].operation])
+    });
+    let to_entry = |(rank, interleaving): (usize, Interleaving<'_>)| {
+        let (priority, first) = (interleaving.pass.races(rank), interleaving.first);
+        let entry = Entry::with_schedule(
+            priority,
+            interleaving.to_schedule(by_shape[first]),
+            &bases[first],
+        );
+        Entry { key: Some(interleaving.key(pair)), ..entry }
     };
     let are_twins = pair[0].has_same_contents(&pair[1]);
     (1..).zip(list_interleavings([one.survey, other.survey], are_twins)).map(to_entry).collect()
@@ -130,15 +135,15 @@ fn plan_separately(planning: &Planning, priority: Priority, pair: Vec<Request>) 
             Pass::Second => Some(Work::Run(Entry { priority: UNRELATED_PAIRS, ..entry })),
             Pass::Last => None,
         };
-        list_separate_runs(planning, &pair).into_iter().filter_map(to_work).collect()
+        list_separate_runs(planning, &pair, true).into_iter().filter_map(to_work).collect()
     })
 }
 
 /// Plans a write to shared data with the other writes that change the same reads, and a write with
 /// each read that may copy its data to a cache.
-fn plan_surveyed_pairs(planning: &Planning, plain: &[Request]) -> Vec<Work> {
+fn plan_surveyed_pairs(planning: &Planning, typical: &[Request]) -> Vec<Work> {
     let (config, mut work) = (&planning.config, Vec::new());
-    let all = Vec::from_iter(plain.iter().filter_map(|request| planning.surveyed(request)));
+    let all = Vec::from_iter(typical.iter().filter_map(|request| planning.surveyed(request)));
     for pair @ [one, other] in combine(&all) {
         let [first, second] = pair.map(|surveyed| &surveyed.request.operation);
         let is_wanted = if is_write(config, second) {
@@ -169,7 +174,7 @@ fn plan_last_pass(planning: &Planning, requests: &[Request]) -> Vec<Work> {
         }
         let factor = if is_related && pass == Pass::First { 1 } else { 4 };
         for pair in list_pairs(planning, requests) {
-            for entry in list_separate_runs(planning, &pair) {
+            for entry in list_separate_runs(planning, &pair, false) {
                 work.push(Work::Run(Entry {
                     priority: Pass::Last.races(factor * entry.priority.rank),
                     ..entry

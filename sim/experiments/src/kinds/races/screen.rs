@@ -69,7 +69,7 @@ fn follow_up(
             let (pair, all) = (requests.clone(), all.clone());
             work.push(Work::after(planning.list_surveys(priority, requests), move |planning| {
                 plan_confirmation(
-                    super::list_separate_runs(planning, &pair),
+                    super::list_separate_runs(planning, &pair, true),
                     priority,
                     &suspect,
                     &all,

@@ -45,7 +45,7 @@ impl Kind for Simultaneous {
 
     fn list_variants(&self, experiment: &Experiment, surveys: &[Survey]) -> Vec<Experiment> {
         let to_variant = |interleaving: &Interleaving<'_>| {
-            let mut variant = experiment.with_schedule(interleaving.to_schedule());
+            let mut variant = experiment.with_schedule(interleaving.to_schedule(false));
             variant.requests.rotate_left(interleaving.first);
             variant
         };

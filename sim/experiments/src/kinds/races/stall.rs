@@ -7,7 +7,7 @@ use super::rules;
 use crate::compare::differences::Difference;
 use crate::compare::judge::{Allowed, Judge, Nearest};
 use crate::data::{
-    Call, Discovery, Experiment, Order, Reason, Request, Schedule, Stall, Survey, Trial, Verdict,
+    Call, Discovery, Experiment, Order, Reason, Schedule, Stall, Survey, Trial, Verdict,
 };
 use crate::explain::wording::{describe_replies, letter};
 use crate::kinds::planning::{Planning, Surveyed};
@@ -63,9 +63,9 @@ fn list_stalls(locks: &Survey) -> impl Iterator<Item = Schedule> {
 }
 
 pub(crate) fn plan(planning: &Planning) -> Vec<Work> {
-    let plain = Vec::from_iter(planning.operations().map(|name| Request::plain(name)));
-    vec![Work::after(planning.list_surveys(super::STALLS, &plain), move |planning| {
-        let all = Vec::from_iter(plain.iter().filter_map(|request| planning.surveyed(request)));
+    let typical = planning.list_typical();
+    vec![Work::after(planning.list_surveys(super::STALLS, &typical), move |planning| {
+        let all = Vec::from_iter(typical.iter().filter_map(|request| planning.surveyed(request)));
         combine(&all).flat_map(|pair| plan_pair(planning, pair)).collect()
     })]
 }
