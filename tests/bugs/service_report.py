@@ -47,9 +47,15 @@ def describe_overrun(result: Result) -> str:
     return f"over {seconds:.0f}" if result.stopped_for else f"{seconds:.0f}"
 
 
+def describe_first_pass(result: Result) -> str:
+    counts = result.first_pass.items()
+    return ", ".join(f"{count['done']} of {count['planned']} {unit}" for unit, count in counts)
+
+
 COLUMNS: dict[str, Callable[[Result], str]] = {
     "operations that work": describe_operations,
     "experiments": lambda result: str(sum(kind["done"] for kind in result.experiments.values())),
+    "first pass": describe_first_pass,
     "seeds": lambda result: str(result.seeds),
     "CPU s": lambda result: f"{result.cpu_seconds:.0f}",
     "overrun of `--for`, s": describe_overrun,

@@ -37,6 +37,8 @@ class Result:
     # The numbers `done` and `planned`, by kind.
     experiments: dict[str, dict[str, int]] = field(default_factory=dict)
     seeds: int = 0
+    # The same numbers for the pairs, places and runs of the first pass.
+    first_pass: dict[str, dict[str, int]] = field(default_factory=dict)
 
 
 Results = dict[str, Result]

@@ -93,6 +93,7 @@ class OutputWatcher:
         result.working_operations = [name for name in operations if operations[name]["works"]]
         result.experiments = test["coverage"]["experiments"]
         result.seeds = test["seeds"]
+        result.first_pass = test["coverage"].get("first_pass", {})
 
 
 def start_test(

@@ -74,6 +74,11 @@ impl Access {
         self.writes.iter().filter(|name| !name.starts_with(NODE_PREFIX))
     }
 
+    /// Returns true for a write to existing data, and false for an insertion.
+    pub(crate) fn locks_rows(&self) -> bool {
+        !self.writes.is_disjoint(&self.reads)
+    }
+
     /// Two insertions do not conflict, since neither reads.
     pub(crate) fn conflicts_with(&self, other: &Access) -> bool {
         !(self.writes.is_disjoint(&other.reads) && self.reads.is_disjoint(&other.writes))

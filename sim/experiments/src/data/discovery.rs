@@ -85,7 +85,7 @@ pub(crate) struct Suspect {
     pub(crate) key: u64,
     /// A hash of the operations and of all fields that differ.
     pub(crate) symptom: u64,
-    /// A hash of only the fields, or of the held step if the statuses differ. Operations that
-    /// share code often share this.
+    /// A hash of the two writes, or outside SQL of the fields. Operations that share code often
+    /// share this.
     pub(crate) pattern: u64,
 }

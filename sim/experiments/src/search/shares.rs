@@ -3,10 +3,10 @@
 use crate::kinds::work::Area;
 use std::time::Duration;
 
-/// Faults get 45% of the experiments' time, and seeds a fifth of all.
-const RACES: u32 = 11;
-const FAULTS: u32 = 9;
-const SEEDS: u32 = 5;
+/// Faults get 42% of the experiments' time, and seeds a fifth of all.
+const RACES: u32 = 7;
+const FAULTS: u32 = 5;
+const SEEDS: u32 = 3;
 /// Long runs wait for the end of the first pass, or else for the last quarter or tenth of the time.
 const CONFIRMATIONS_DIVISOR: u32 = 4;
 const SEEDS_DIVISOR: u32 = 10;

@@ -106,7 +106,7 @@ fn mark_first_write(transaction: &mut [RankedHold<'_>]) {
         if is_better {
             chosen = Some(index);
         }
-        if chosen.is_some() && !access.writes.is_disjoint(&access.reads) {
+        if chosen.is_some() && access.locks_rows() {
             break;
         }
     }

@@ -1,7 +1,7 @@
 //! Screens one pair. Each round creates new data, sends the requests, and notes what has changed.
 
 use super::changes::{Changes, Tolerance};
-use super::interleavings::list_interleavings;
+use super::interleavings::{Interleaving, list_interleavings};
 use super::observer::Observer;
 use super::simultaneous::Simultaneous;
 use crate::compare::judge::list_unexpected;
@@ -196,22 +196,25 @@ impl Rounds<'_, '_, '_> {
                 result.tried.remove(&key);
                 has_reached_all = false;
             } else if !self.is_sequential(&round)? && !self.is_repetition_sequential(&sending)? {
-                let fields = self.list_differing_fields(&round);
-                let step = if fields.is_none() {
-                    interleaving.held.map(|access| access.key)
-                } else {
-                    None
-                };
-                result.suspects.push(Suspect {
-                    key,
-                    symptom: hash(
-                        &json!([name_operations(&self.pair.requests), fields]).to_string(),
-                    ),
-                    pattern: hash(&json!([step, fields]).to_string()),
-                });
+                result.suspects.push(self.to_suspect(&interleaving, &round));
             }
         }
         Ok(has_reached_all)
+    }
+
+    fn to_suspect(&self, interleaving: &Interleaving<'_>, round: &Round) -> Suspect {
+        let (requests, fields) = (&self.pair.requests, self.list_differing_fields(round));
+        let mut others = self.surveys[1 - interleaving.first].accesses.iter();
+        let update = others.find(|access| access.has_tables() && access.locks_rows());
+        let pattern = match (interleaving.held, update) {
+            (Some(held), Some(update)) => json!([held.key, update.key, fields.is_some()]),
+            _ => json!(fields),
+        };
+        Suspect {
+            key: interleaving.key(requests),
+            symptom: hash(&json!([name_operations(requests), fields]).to_string()),
+            pattern: hash(&pattern.to_string()),
+        }
     }
 
     /// Runs a sequential round, and surveys its first request.
