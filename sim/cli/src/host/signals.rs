@@ -8,6 +8,10 @@ use signal_hook::low_level::emulate_default_handler;
 use squall_explore::watchdog::cleanup;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Once, OnceLock};
+use std::time::Duration;
+
+/// A signal within this time of another is ignored.
+const DUPLICATE_WINDOW: Duration = Duration::from_millis(100);
 
 static HANDLE: OnceLock<Handle> = OnceLock::new();
 /// Records whether the command has called [`was_interrupted`].
@@ -19,7 +23,14 @@ static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 pub(crate) fn install_handlers() {
     let Ok(mut signals) = Signals::new([SIGINT, SIGTERM]) else { return };
     HANDLE.get_or_init(|| signals.handle());
-    std::thread::spawn(move || signals.forever().for_each(handle_signal));
+    std::thread::spawn(move || {
+        while let Some(signal) = signals.forever().next() {
+            handle_signal(signal);
+            // `timeout` signals a command, and then its process group. That is one interrupt.
+            std::thread::sleep(DUPLICATE_WINDOW);
+            signals.pending().for_each(drop);
+        }
+    });
 }
 
 fn handle_signal(signal: i32) {

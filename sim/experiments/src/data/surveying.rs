@@ -35,16 +35,20 @@ struct FilePoints {
     /// The locks that a write follows, and the first write after each series of those.
     locks: Vec<Point>,
     first_writes: Vec<Point>,
+    /// The opens that a write follows at once. They may create or truncate the file.
+    opens: Vec<Point>,
 }
 
 impl FilePoints {
     fn of_steps<'s>(steps: impl Iterator<Item = &'s Step>) -> FilePoints {
         let (mut points, mut new_locks, mut previous) = (FilePoints::default(), Vec::new(), None);
+        let mut open = None;
         for step in steps {
             let syscall = step.syscall.as_deref();
             match syscall {
                 Some(name) if WRITES.contains(&name) && syscall != previous => {
                     points.writes.extend(step.point.clone());
+                    points.opens.extend(open);
                     if !new_locks.is_empty() {
                         points.first_writes.extend(step.point.clone());
                     }
@@ -54,6 +58,7 @@ impl FilePoints {
                 Some(_) | None => {}
             }
             previous = syscall;
+            open = if syscall == Some("openat") { step.point.clone() } else { None };
         }
         points
     }
@@ -62,7 +67,7 @@ impl FilePoints {
 fn list_holds(steps: &[Step], files: &FilePoints) -> Vec<Point> {
     let calls = steps.iter().filter(|step| step.syscall.is_none()).flat_map(|step| &step.point);
     let mut holds = Vec::from_iter(calls.rev().take(POINTS_MAX).cloned());
-    for points in [&files.first_writes, &files.locks] {
+    for points in [&files.first_writes, &files.locks, &files.opens] {
         holds.extend(points.iter().rev().take(POINTS_MAX / 2).cloned());
     }
     for point in files.writes.iter().rev().take(POINTS_MAX) {
@@ -129,7 +134,11 @@ impl Survey {
         let files = FilePoints::of_steps(
             steps.iter().filter(|step| step.syscall.is_none() || !databases.contains(&step.node)),
         );
-        let transactions = if files.locks.is_empty() { &files.writes } else { &files.first_writes };
+        let transactions = if files.locks.is_empty() {
+            [&files.opens[..], &files.writes].concat()
+        } else {
+            files.first_writes
+        };
         let (mut accesses, mut places) = (list_accesses(steps), Vec::new());
         for (step, access) in steps.iter().filter(|step| step.point.is_some()).zip(&mut accesses) {
             if step.syscall.is_some() {

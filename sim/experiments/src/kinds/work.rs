@@ -16,7 +16,7 @@ pub(crate) enum Area {
 pub(crate) enum Pass {
     /// Each related pair of operations, and each place at which a fault can tear data.
     First,
-    /// Other reads, holds, values and pairs, and the other kinds of experiment.
+    /// Other reads, holds and pairs, and the other kinds of experiment.
     Second,
     /// Whatever remains, so that no choice of the earlier passes can hide a bug for good.
     Last,

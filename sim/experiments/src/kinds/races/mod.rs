@@ -22,11 +22,14 @@ use pairing::{
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-// The ranks within a pass. A screen's suspects are in the pass of that screen.
+// A plain number is a rank in any pass. The suspects of a screen are in the pass of that screen.
 const SUSPECTS: usize = 0;
-const RELATED_PAIRS: usize = 1;
+const RELATED_PAIRS: Priority = Pass::First.races(1);
+const SHARED_WRITES: usize = 2;
 /// The suspects with the pattern of an earlier one, and the pairs that a screen could not try.
 const FOLLOW_UPS: usize = 3;
+/// The screens of other fields and values.
+const VARIANTS: Priority = Pass::First.races(4);
 pub(super) const MIXED_BURSTS: Priority = Pass::First.races(4);
 /// The pairs that only their surveys relate.
 const SURVEYED_PAIRS: Priority = Pass::First.races(4);
@@ -75,17 +78,18 @@ fn plan_pairs_of_writes(planning: &Planning) -> Vec<Work> {
             let Some(pass @ (Pass::First | Pass::Second)) = choose_pass(config, requests) else {
                 continue;
             };
-            let (priority, mut pairs) = (pass.races(RELATED_PAIRS), list_pairs(planning, requests));
+            let mut pairs = list_pairs(planning, requests);
             // The first choice of replicas stands for the other.
             let replica = pairs.first().map(|pair| pair[1].replica);
             pairs.retain(|pair| Some(pair[1].replica) == replica);
             if can_screen {
+                let priority = if pass == Pass::First { RELATED_PAIRS } else { VARIANTS };
                 screens.entry(priority).or_default().extend(pairs);
             } else {
                 work.extend(
                     pairs
                         .into_iter()
-                        .map(|pair| plan_separately(planning, pass.races(RELATED_PAIRS + 1), pair)),
+                        .map(|pair| plan_separately(planning, pass.races(SHARED_WRITES), pair)),
                 );
             }
         }

@@ -39,8 +39,8 @@ pub(super) fn are_related(config: &Config, [write, other]: [&Surveyed<'_>; 2]) -
         || !write.survey.changed.is_disjoint(&other.survey.changed)
 }
 
-/// Returns the earliest pass for two requests of related operations, or `None` if other pairs of
-/// those operations stand for them. The number of early pairs is linear in the fields.
+/// Returns the earliest pass for separate runs of two related requests, or `None` if other pairs
+/// of their operations stand for them. The number of early pairs is linear in the fields.
 pub(super) fn choose_pass(config: &Config, [one, other]: [&Request; 2]) -> Option<Pass> {
     let [first, second] = [one, other].map(|request| request.field(config));
     let is_same_operation = one.operation == other.operation;
