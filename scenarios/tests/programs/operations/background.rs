@@ -9,7 +9,7 @@ const PAIRS: &str = "sweep it.toml --strategy pairs --jobs 1";
 const NO_PAIRS: &str = "--set config.compare.ignore=['*+*']";
 
 /// Returns the shop of `faulty.py` with one write, and a read of all its numbers.
-fn faulty(name: &str, write: &str) -> Project {
+pub(super) fn faulty(name: &str, write: &str) -> Project {
     let scenario = STOCK.replace("stock.py", "faulty.py").replace("/article", "/numbers");
     let project = Project::new(name, &scenario.replace("/orders", write));
     fs::write(project.0.join("faulty.py"), include_str!("faulty.py")).expect("cannot write");

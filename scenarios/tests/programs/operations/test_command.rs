@@ -4,7 +4,7 @@ use super::Project;
 use super::comparisons::{STOCK, project};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -156,4 +156,29 @@ pub(crate) fn stored_seed_is_repeated_after_the_deadline_but_not_shrunk_or_measu
     fs::write(project.0.join("squall-out/tried.json"), tried).expect("cannot write the history");
     let texts = ["1 failure", "seed 7", "no time to shrink 1 run", "verify --measure"];
     project.expect(&format!("{TEST} --for 1ns"), 1, &texts);
+}
+
+pub(crate) fn unconfirmed_violation_is_shown_unless_the_baseline_has_it() {
+    let project = super::background::faulty("test-unconfirmed", "/numbers");
+    let request = json!({ "operation": "order" });
+    let at = json!({ "shape": { "shape": "PUT /export/*", "index": 1 } });
+    let violation = json!({
+        "experiment": {
+            "setup": [], "requests": [request], "reads": ["article"],
+            "schedule": { "fault": { "at": at, "cuts": "kill_before", "repeats": false } },
+            "reconnects": true, "settles": true, "revision": 2,
+        },
+        "key": { "reason": "stuck", "cause": "article/export, after order" },
+        "sentence": "The export is stuck.",
+    });
+    let experiments = json!({ "unconfirmed": { "1": violation } });
+    let tried = json!({ "version": 1, "scenarios": { "it.toml": { "experiments": experiments } } });
+    fs::create_dir(project.0.join("squall-out")).expect("cannot create");
+    fs::write(project.0.join("squall-out/tried.json"), tried.to_string()).expect("cannot write");
+    let texts = ["undecided: no failure and 1 unconfirmed violation", "workload/stuck: The export"];
+    project.expect(&format!("{TEST} --for 1ns"), 4, &texts);
+    let known = json!({ "scenario": "it.toml", "signature": "workload/stuck", "cause": violation["key"]["cause"] });
+    let baseline = json!({ "version": 1, "kind": "baseline", "known": [known] });
+    fs::write(project.0.join("known.json"), baseline.to_string()).expect("cannot write");
+    project.expect(&format!("{TEST} --for 1ns --baseline known.json"), 4, &["no failure in 0 of"]);
 }

@@ -7,8 +7,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// How many of a request's last calls and of its last file operations are considered.
 const ACCESSES_MAX: usize = 200;
-/// Precedes the name of a node that stands for all its data.
-const NODE_PREFIX: char = '@';
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Store {
+    Table(String),
+    /// All data of a node.
+    Node(String),
+}
+
+impl Store {
+    fn table(&self) -> Option<&String> {
+        if let Store::Table(name) = self { Some(name) } else { None }
+    }
+}
 
 /// What a step of a request reads and writes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -19,11 +31,11 @@ pub(crate) struct Access {
     /// The same step as a [`Point::Shape`], if it is a decoded call.
     #[serde(default, skip_serializing_if = "is_default")]
     by_shape: Option<Point>,
-    /// Tables. A statement also reads its node, which every call without tables writes.
+    /// A statement also reads its node, which every call without tables writes.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) reads: BTreeSet<String>,
+    pub(crate) reads: BTreeSet<Store>,
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) writes: BTreeSet<String>,
+    pub(crate) writes: BTreeSet<Store>,
     /// Whether the step makes writes visible to others. Outside SQL, each write does.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) commits: bool,
@@ -42,11 +54,11 @@ impl Access {
             statements.flat_map(|call| call.with_preceding()).filter(|call| call.verb != "PREPARE")
         {
             let usage = sql::find_tables(&call.statement);
-            access.reads.extend(usage.reads);
-            access.writes.extend(usage.writes);
+            access.reads.extend(usage.reads.into_iter().map(Store::Table));
+            access.writes.extend(usage.writes.into_iter().map(Store::Table));
             is_opaque |= usage.is_opaque;
         }
-        let node = format!("{NODE_PREFIX}{}", step.node);
+        let node = Store::Node(step.node.clone());
         access.writes.extend(is_opaque.then(|| node.clone()));
         access.reads.extend(access.uses_data().then_some(node));
         let only_reads =
@@ -67,11 +79,11 @@ impl Access {
     }
 
     pub(crate) fn has_tables(&self) -> bool {
-        self.reads.iter().chain(&self.writes).any(|name| !name.starts_with(NODE_PREFIX))
+        self.reads.iter().chain(&self.writes).any(|store| store.table().is_some())
     }
 
     pub(crate) fn written_tables(&self) -> impl Iterator<Item = &String> {
-        self.writes.iter().filter(|name| !name.starts_with(NODE_PREFIX))
+        self.writes.iter().filter_map(Store::table)
     }
 
     /// Returns true for a write to existing data, and false for an insertion.

@@ -2,29 +2,26 @@
 //!
 //! Each experiment is the same whatever the order of the results, the jobs or the shards.
 
-pub(crate) mod coverage;
+mod coverage;
 pub(crate) mod history;
-pub(crate) mod queue;
+mod queue;
+pub(crate) mod results;
 pub(crate) mod shares;
 pub(crate) mod summary;
 
-use crate::data::{BURST_REQUESTS, Experiment, ExperimentResult, FindingKey, Identity, hash};
+use crate::data::{BURST_REQUESTS, Experiment, FindingKey, Identity, hash};
 use crate::kinds::planning::{Planning, Selection};
-use crate::kinds::work::{Area, Continuation, Entry, Pass, SharedResult, Work};
+use crate::kinds::work::{Area, Continuation, Entry, Pass, Work};
 use crate::kinds::{Name, plan_all};
 use crate::run::control_plans::to_base;
 use history::{History, Unconfirmed};
 use queue::Queue;
-use serde_json::json;
 use shares::{Shares, TimeLimit};
 use squall_config::programs::Config;
 use squall_engine::plan::Plan;
-use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Roster;
-use squall_engine::sim::Comparison;
 use squall_engine::subject::{PlanKey, ProgramPlan};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Duration;
 use summary::Summary;
 
 /// Why a scenario has no experiments.
@@ -60,15 +57,6 @@ pub enum Next {
     /// The remaining experiments depend on some that are running.
     Wait,
     Done,
-}
-
-/// What a search needs to know of a run.
-pub(crate) struct RunResult {
-    pub(crate) has_passed: bool,
-    /// The signature and the cause of the violation.
-    pub(crate) violation: Option<String>,
-    pub(crate) comparison: Comparison,
-    pub(crate) result: ExperimentResult,
 }
 
 /// Work that cannot be planned until some surveys or screens have ended.
@@ -164,6 +152,10 @@ impl Search {
     }
 
     fn plan_repetitions(&mut self) {
+        // Another version may have identified the experiments differently.
+        let stored = std::mem::take(&mut self.history.unconfirmed).into_values();
+        self.history.unconfirmed =
+            stored.map(|violation| (violation.experiment.identity(), violation)).collect();
         for experiment in self.history.findings.values() {
             if !self.is_valid(experiment) {
                 self.invalid_findings += 1;
@@ -289,101 +281,6 @@ impl Search {
         let plan = Experiment { defers_confirmation, ..experiment.clone() }
             .to_new_plan(&self.base, &self.planning.config);
         Some((Ticket { identity, experiment, area }, plan))
-    }
-
-    pub fn record_seed(&mut self, time: Duration) {
-        self.shares.seeds += time;
-    }
-
-    /// Records an experiment that has taken `time`, with its references.
-    pub fn record(
-        &mut self,
-        ticket: Ticket,
-        outcome: &Outcome,
-        result: ExperimentResult,
-        time: Duration,
-    ) {
-        let cause = outcome.cause.as_deref().unwrap_or_default();
-        let result = RunResult {
-            has_passed: outcome.ending == Ending::Passed,
-            violation: outcome
-                .violation()
-                .map(|violation| format!("{} {cause}", violation.signature())),
-            comparison: outcome.stats.observations().comparison.unwrap_or_default(),
-            result,
-        };
-        self.record_result(ticket, result, time);
-    }
-
-    pub(crate) fn record_result(&mut self, ticket: Ticket, run: RunResult, time: Duration) {
-        let Ticket { identity, experiment, area } = ticket;
-        if let Some(area) = area {
-            self.shares.add(area, time);
-        }
-        self.running.remove(&identity);
-
-        self.history.has_compared |= run.result.is_effective;
-        self.record_confirmation(&experiment, &run);
-        self.record_finding(experiment, &run);
-        self.planning.discoveries.remove(&identity);
-        self.planning.discoveries.extend(run.result.discovery.map(|found| (identity, found)));
-        for mut blocked in std::mem::take(&mut self.blocked) {
-            blocked.needs.remove(&identity);
-            self.resume(blocked);
-        }
-    }
-
-    /// Updates the unconfirmed violations. One that is confirmed stands for all with its key.
-    fn record_confirmation(&mut self, experiment: &Experiment, run: &RunResult) {
-        let (identity, unconfirmed) = (experiment.identity(), &mut self.history.unconfirmed);
-        unconfirmed.remove(&identity);
-        if let Some(key) = run.result.finding.clone() {
-            if let Some(sentence) = run.comparison.unconfirmed.clone() {
-                unconfirmed.insert(
-                    identity,
-                    Unconfirmed { experiment: experiment.clone(), key, sentence },
-                );
-                self.confirmations.push_back(identity);
-            } else if run.violation.is_some() {
-                self.confirmed.insert(key);
-            }
-        }
-        unconfirmed.retain(|_, violation| !self.confirmed.contains(&violation.key));
-        self.confirmations.retain(|identity| unconfirmed.contains_key(identity));
-    }
-
-    fn record_finding(&mut self, experiment: Experiment, run: &RunResult) {
-        let RunResult { has_passed, violation, comparison, result } = run;
-        let (identity, has_failed) =
-            (experiment.identity(), !has_passed || comparison.warning.is_some());
-        let name = match comparison.operations.as_str() {
-            "" if experiment.requests.is_empty() => experiment.schedule.name().noun.to_string(),
-            "" => experiment.name(),
-            operations => operations.to_string(),
-        };
-        self.summary.add(&name, comparison, violation.is_some());
-        self.history.add(identity, has_failed);
-        self.history.findings.retain(|_, finding| finding.identity() != identity);
-        if !has_failed {
-            return;
-        }
-        let field = comparison.differences.first().map(|[field, ..]| field);
-        let group = json!([violation, comparison.warning, field, name]);
-        self.history
-            .findings
-            .entry(format!("{:016x}", hash(&group.to_string())))
-            .or_insert(experiment);
-        let Some(shared) = self.queue.planned.get(&identity).and_then(|entry| entry.shared_result)
-        else {
-            return;
-        };
-        let has_occurred = match shared {
-            SharedResult::Finding(_) => result.finding.is_some(),
-            SharedResult::Crash(_) => result.finding.is_none() && violation.is_some(),
-        };
-        if has_occurred && self.history.shared_results.insert(shared) {
-            self.queue.postpone(shared);
-        }
     }
 
     pub fn has_repetitions(&self) -> bool {

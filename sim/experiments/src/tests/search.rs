@@ -2,7 +2,7 @@
 
 use super::background::{CLAIM, ENQUEUE, FINISH, SHOW_JOB, pooled};
 use super::services::{INCREMENT, SELECT, SHOW_COUNT, Service, UPDATE, statement};
-use crate::search::RunResult;
+use crate::search::results::RunResult;
 use crate::{Experiment, ExperimentResult, History, Next, Search, Selection, Ticket, TimeLimit};
 use serde_json::json;
 use squall_engine::plan::Plan;

@@ -136,6 +136,8 @@ impl<'a> Dispatcher<'a> {
             record_failure(&mut run.plan, result);
             return Ok(());
         }
+        // A run with a denied warning is stored too, and its plan must defer no confirmation.
+        record_failure(&mut run.plan, &ExperimentResult::default());
         let Some(comparison) = outcome.stats.observations().comparison else { return Ok(()) };
         if let Some((code, [field, ..])) =
             comparison.warning.zip(comparison.differences.into_iter().next())
