@@ -177,7 +177,8 @@ pub(crate) fn unconfirmed_violation_is_shown_unless_the_baseline_has_it() {
     fs::write(project.0.join("squall-out/tried.json"), tried.to_string()).expect("cannot write");
     let texts = ["undecided: no failure and 1 unconfirmed violation", "workload/stuck: The export"];
     project.expect(&format!("{TEST} --for 1ns"), 4, &texts);
-    let known = json!({ "scenario": "it.toml", "signature": "workload/stuck", "cause": violation["key"]["cause"] });
+    let cause = &violation["key"]["cause"];
+    let known = json!({ "scenario": "it.toml", "signature": "workload/stuck", "cause": cause });
     let baseline = json!({ "version": 1, "kind": "baseline", "known": [known] });
     fs::write(project.0.join("known.json"), baseline.to_string()).expect("cannot write");
     project.expect(&format!("{TEST} --for 1ns --baseline known.json"), 4, &["no failure in 0 of"]);

@@ -110,7 +110,7 @@ impl Place {
     }
 }
 
-/// Keeps the first places after the reply, and before it the last that can tear and the last others.
+/// Keeps the places nearest to the reply. Before it, those that can tear have their own limit.
 fn limit_places(places: Vec<Place>) -> Vec<Place> {
     let (mut later, earlier): (Vec<_>, Vec<_>) =
         places.into_iter().partition(|place| place.is_background);

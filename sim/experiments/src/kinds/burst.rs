@@ -162,7 +162,8 @@ impl Standalone for Burst {
         let (count, status) =
             (trial.burst.iter().filter(is_alike).count(), reply.describe_status());
         let sentence = format!(
-            "{BURST_REQUESTS} requests were sent at once, and {count} such as `{}` got {status}. No sequential run has this error.",
+            "{BURST_REQUESTS} requests were sent at once, and {count} such as `{}` got {status}. \
+             No sequential run has this error.",
             reply.request
         );
         let reason = Reason::Warning(Waiver::ConcurrentError);

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// The position of an experiment among those of its area. Lower ones run first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
-    /// Each new build gets the first pass, and then continues the later ones where the last stopped.
+    /// Each new build gets the first pass, and then continues the later ones.
     is_later: bool,
     can_wait: bool,
     last_tried: u32,
