@@ -37,6 +37,9 @@ pub(crate) struct TestResult {
     pub(crate) has_experiments: bool,
     /// Whether the time ended before the operations were derived.
     pub(crate) is_trial_unfinished: bool,
+    /// Whether a signal has ended the test before it had repeated all findings of earlier tests.
+    #[serde(skip)]
+    pub(crate) has_unrepeated_findings: bool,
     /// The codes of the notices that `checks.allow` and `checks.deny` cover.
     pub(crate) allowed: Vec<String>,
     pub(crate) denied: Vec<String>,

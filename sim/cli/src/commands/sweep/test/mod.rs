@@ -230,7 +230,9 @@ impl Test {
         seeds: &Tally,
         known: &KnownFailures,
     ) -> TestResult {
-        let (state, mut result) = (dispatcher.state(), self.initial.clone());
+        let mut result = self.initial.clone();
+        result.has_unrepeated_findings = dispatcher.is_repeating();
+        let state = dispatcher.state();
         if let Some(search) = &state.search {
             result.coverage = search.covered();
             let summary = search.summary();

@@ -209,6 +209,9 @@ impl TestResult {
         ] {
             parts.extend((count > 0).then(|| format_count(count as u64, noun)));
         }
+        if self.has_unrepeated_findings {
+            parts.push("unchecked findings of earlier tests".to_string());
+        }
         parts.join(" and ")
     }
 
@@ -222,6 +225,11 @@ impl TestResult {
             notices.extend(self.find_emptiness(summary));
         }
         notices.extend(self.list_coverage_notices());
+        if self.has_experiments && self.coverage.has_compared && self.seeds == 0 {
+            let message =
+                "no seed has finished, so the scenario's own faults and checks are untested";
+            notices.push(notice(Severity::Warning, message));
+        }
         notices.extend(self.list_run_notices(summary, exit != Exit::Fine));
         let failing = notices.iter().find(|notice| notice.severity != Severity::Warning);
         let prefix = match failing.filter(|_| exit == Exit::Fine) {
