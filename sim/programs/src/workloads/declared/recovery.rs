@@ -141,9 +141,7 @@ impl DeclaredWorkload {
         history: &WorkloadHistory,
         cx: TryContext,
     ) -> Option<(Time, Call)> {
-        if schedule.began.is_none() {
-            return None;
-        }
+        schedule.began?;
         let call = history.operations.last()?.operation.call()?;
         let pause = self.find_pause(schedule, self.journal.borrow().find(call.id)?, cx.now)?;
         let mut name = call.name.clone();
