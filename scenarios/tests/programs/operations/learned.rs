@@ -34,7 +34,8 @@ pub(crate) fn experiments_send_single_fields_etags_and_swapped_ids() {
     ] {
         let others = Vec::from_iter(OPERATIONS.into_iter().filter(|own| *own != operation));
         let ignore = format!("--set config.compare.ignore=['{}']", others.join("','"));
-        let sweep = "sweep it.toml --strategy pairs --jobs 1 --stop-after 1";
+        // The other failure is a lost write, since the board keeps its data in memory.
+        let sweep = "sweep it.toml --strategy pairs --jobs 1 --stop-after 2";
         let pair = format!("{operation}+{operation}");
         let output = project.expect(&format!("{sweep} {ignore}"), 1, &[text, &pair]);
         assert_eq!(output.contains("reusing the trial"), operation != "put", "{output}");
