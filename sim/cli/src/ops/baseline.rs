@@ -46,7 +46,10 @@ pub(crate) fn write_baseline(
     mut known: KnownFailures,
     groups: &[Finding],
 ) -> Result<(), CliError> {
-    groups.iter().filter(|group| group.is_new_failure()).for_each(|group| known.add(group));
+    let is_due = |group: &&Finding| group.is_new_failure() || known.has_outdated_entry(group);
+    for group in Vec::from_iter(groups.iter().filter(is_due)) {
+        known.add(group);
+    }
     let baseline = Baseline { version: VERSION, kind: "baseline".to_string(), known };
     files::write(Path::new(path), pretty(&baseline) + "\n").map_err(CliError::Usage)
 }

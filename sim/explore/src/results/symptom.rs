@@ -20,6 +20,26 @@ const FUNCTION_SEPARATOR: &str = ", in function ";
 /// In the cause of an experiment's failure, this text precedes the operations. Causes that release
 /// 0.1.5 has stored end before it.
 const OPERATIONS_SEPARATOR: &str = ", after ";
+/// In the cause of an experiment's failure, this text precedes each further field that differs.
+const FIELD_SEPARATOR: &str = ", also in ";
+
+/// The cause of an experiment's failure: `FIELD, after OPERATIONS, also in FIELD`.
+pub(crate) struct ExperimentCause<'a> {
+    /// The cause without its further fields, which is all that release 0.1.6 has stored.
+    pub(crate) head: &'a str,
+    pub(crate) operations: &'a str,
+    /// The operations stand for a difference in their statuses.
+    pub(crate) fields: Vec<&'a str>,
+}
+
+impl ExperimentCause<'_> {
+    pub(crate) fn parse(cause: &str) -> ExperimentCause<'_> {
+        let mut parts = cause.split(FIELD_SEPARATOR);
+        let head = parts.next().unwrap_or_default();
+        let (first, operations) = head.rsplit_once(OPERATIONS_SEPARATOR).unwrap_or((head, head));
+        ExperimentCause { head, operations, fields: [first].into_iter().chain(parts).collect() }
+    }
+}
 
 /// The signature of a run without a verdict, such as one that hangs.
 pub const UNDECIDED_SIGNATURE: &str = "undecided";
@@ -126,6 +146,7 @@ pub(crate) fn is_same_cause(stored: &str, current: &str) -> bool {
         let (message, location) = cause.rsplit_once(" at ")?;
         is_squall_source(location).then_some(message)
     }
+    let [stored, current] = [stored, current].map(|cause| ExperimentCause::parse(cause).head);
     let is_stored = |cause| strip_line_and_column(stored) == strip_line_and_column(cause);
     is_stored(current)
         || differs_only_in_project_path(stored, strip_line_and_column(current))

@@ -183,6 +183,14 @@ impl<'a> Runner<'a> {
         if options.crash_points.is_some() {
             crash_points::report_crash_points(&points, dir, options.json, console)?;
         }
+        if !options.write_baseline
+            && findings.iter().any(|finding| self.known.has_outdated_entry(finding))
+        {
+            console.eprint_line(
+                "squall: warning: the baseline names only the first field of a finding, which can \
+                 hide a new bug; write it again with --write-baseline",
+            );
+        }
         output::warn_about_earlier_repros(&failures, dir, &options.out, console)?;
         github::report_to_github(&summary, report, &details, &paths, console)?;
         // Check for write errors only now, so that the findings are printed even if writing failed.
