@@ -74,7 +74,8 @@ class OutputWatcher:
         experiment = repro["plan"]["config"].get("experiment") or {}
         names = [request["operation"] for request in experiment.get("requests", [])]
         operations = "+".join(sorted(names))
-        field = (repro.get("cause") or "").removesuffix(f", after {operations}")
+        head = (repro.get("cause") or "").partition(", also in ")[0]
+        field = head.removesuffix(f", after {operations}")
         if level == WARNING:
             field = experiment.get("failure", {}).get("field", field)
             cpu_seconds = self.experiment_times.get(identify(experiment), cpu_seconds)

@@ -20,8 +20,8 @@ mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
 use operations::{
-    api, background, comparisons, descriptions, findings, learned, observations, recordings,
-    released, test_command, verdicts,
+    api, background, comparisons, descriptions, errors, findings, learned, observations,
+    recordings, released, test_command, verdicts,
 };
 use std::process::{Command, ExitCode};
 
@@ -132,6 +132,9 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         comparisons::rollout_counts_what_clients_see,
         descriptions::uploads_succeed_in_the_trial_and_in_the_printed_scenario,
         descriptions::invented_request_that_cannot_be_encoded_ends_no_search,
+        errors::error_inside_a_200_is_a_rejection,
+        errors::exception_of_a_race_is_a_failure_unless_it_is_allowed,
+        errors::crash_in_the_trial_is_a_failure_with_its_request,
         observations::worker_is_reached_and_experiments_omit_their_boot,
         verdicts::read_backs_tell_fields_apart_and_compare_the_items_of_lists,
         verdicts::read_backs_wait_for_late_resources_and_rate_limits,

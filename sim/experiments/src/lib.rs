@@ -26,9 +26,10 @@ pub use compare::masks::Masks;
 pub use compare::recorded_failure::record_failure;
 pub use data::{
     CLIENTS, Call, CallRecord, Class, Experiment, ExperimentResult, Failure, FileUse, FindingKey,
-    GoServer, NO_SESSION, Point, Reason, Reply, Row, Step, Table, Tables, Trial, Verdict, is_read,
-    is_write, traffic,
+    GoServer, NO_SESSION, Panic, Point, Reason, Reply, Row, Step, Table, Tables, Trial, TrialCrash,
+    Verdict, is_read, is_write, traffic,
 };
+pub use kinds::crash::{describe_requests, plan_crash, without_disturbance};
 pub use kinds::deciding::judge;
 pub use kinds::planning::Selection;
 pub use kinds::replicas::learn_replica_fields;

@@ -4,6 +4,7 @@ pub(crate) mod api;
 pub(crate) mod background;
 pub(crate) mod comparisons;
 pub(crate) mod descriptions;
+pub(crate) mod errors;
 pub(crate) mod findings;
 pub(crate) mod learned;
 pub(crate) mod observations;

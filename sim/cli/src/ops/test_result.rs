@@ -24,6 +24,9 @@ pub(crate) struct TestResult {
     pub(crate) warnings: Vec<Finding>,
     /// The violations whose wait for a recovery has not ended. They have no repros.
     pub(crate) unconfirmed: Vec<Finding>,
+    /// The crashes of the API trial that no run has repeated.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unrepeated_crashes: Vec<String>,
     /// The operations of the experiments that have passed by each excuse.
     pub(crate) excused: BTreeMap<String, BTreeSet<String>>,
     /// The operations of the experiments that have failed, by the field that differs.

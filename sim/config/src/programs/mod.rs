@@ -17,6 +17,7 @@ pub mod rollout;
 mod selection;
 mod session;
 mod setup_calls;
+mod success;
 mod template;
 mod test_part;
 #[cfg(test)]
@@ -44,6 +45,7 @@ pub use selection::{
 };
 pub use session::{ACCOUNT, Capture, Session};
 pub use setup_calls::SetupRules;
+pub use success::SuccessMark;
 pub use template::{
     expand, fill_text, is_header_name, is_name, is_same_value, percent_encode, plain_text,
     select_in_any_item,
@@ -63,6 +65,9 @@ use std::num::NonZeroU32;
 
 /// The time after which Linux gives up on a connection with the default `tcp_retries2` of 15.
 pub const DEFAULT_TCP_TIMEOUT: Span = Span::secs(924);
+/// Begins the cause of a run that `limits.memory` has ended. The host measures memory, so such a
+/// run can end at another event each time.
+pub const MEMORY_CAUSE: &str = "limits.memory of ";
 /// The largest value of `limits.cpus`.
 pub const MAX_CPUS: u32 = 64;
 /// Linux's default for `vm.dirty_expire_centisecs`.
@@ -104,6 +109,10 @@ pub struct Config {
     /// How clients log in before they invoke `operations`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<Session>,
+    /// The top-level fields that mark a success, such as `{ code = 0 }` or `{ code = [0, 200] }`. A
+    /// 2xx with another value is a rejection. Default: what the API trial learns; `{}` is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub success: Option<SuccessMark>,
     /// How `operations` are compared with sequential runs, and between replicas.
     #[serde(skip_serializing_if = "is_default")]
     pub compare: Compare,

@@ -143,6 +143,7 @@ struct Carried {
     from_host: Vec<String>,
     protos: Vec<String>,
     session: Option<super::Session>,
+    success: Option<super::SuccessMark>,
     compare: super::Compare,
 }
 
@@ -154,6 +155,7 @@ impl Config {
             from_host: file.from_host,
             protos: file.protos,
             session: file.session,
+            success: file.success,
             compare: file.compare,
         };
         if carried != Carried::default() {
@@ -186,13 +188,14 @@ impl Config {
         let programs = self.programs.iter().map(|(kind, it)| (kind.clone(), it.clone().decode()));
         let mut needs = self.needs.clone();
         let carried = needs.remove(CARRIER).and_then(|it| serde_json::from_str(&it.has).ok());
-        let Carried { operations, from_host, protos, session, compare } =
+        let Carried { operations, from_host, protos, session, success, compare } =
             carried.unwrap_or_default();
         super::Config {
             operations,
             from_host,
             protos,
             session,
+            success,
             compare,
             api: Vec::new(),
             rollout: Vec::new(),

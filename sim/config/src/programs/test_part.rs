@@ -21,6 +21,7 @@ impl Config {
             api: _,
             protos: _,
             session: _,
+            success: _,
             compare: _,
             rollout: _,
             setup: _,

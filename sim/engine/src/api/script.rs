@@ -25,4 +25,8 @@ pub trait ScriptContext<O> {
         unreachable!("only the engine runs scripts")
     }
     fn restart(&mut self, node: NodeId);
+    /// Makes the clients forget their sessions with a node that was killed.
+    fn close_client_sessions(&mut self, _: NodeId) {
+        unreachable!("only the engine runs scripts")
+    }
 }

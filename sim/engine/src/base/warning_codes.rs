@@ -111,7 +111,8 @@ warning_codes! {
     /// any fault. Allowing this code also allows `ambiguous-exit`.
     UnexpectedExit = "unexpected-exit", Warning;
     /// A real program survived a panic or an uncaught exception. `fail_on = ["{panic}"]` makes that
-    /// a violation.
+    /// a violation. One that only concurrent requests cause violates `workload`, unless this code
+    /// is allowed.
     ThreadPanic = "thread-panic", Warning;
     /// A real program has assertions that squall does not receive.
     UnreadAssertions = "unread-assertions", Warning;

@@ -73,6 +73,8 @@ pub struct Derivation {
     pub described: Vec<String>,
     /// The operations that write and have never succeeded.
     pub failing_writes: Vec<String>,
+    /// The crashes of programs during the trial, as `squall_experiments` serializes them.
+    pub crashes: Vec<Value>,
     /// Whether the trial was stopped before it had tried every operation.
     pub was_stopped: bool,
     /// What a later trial reuses or continues, if its programs and settings are the same.

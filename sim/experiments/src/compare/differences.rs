@@ -92,8 +92,11 @@ pub(crate) fn compare(masks: &Masks, actual: &State, expected: &State) -> Vec<Di
         let found = compare_replies(masks, &key.operation, reply, expected.get(key));
         all.extend(found.into_iter().map(|difference| difference.seen_in(reply)));
     }
-    if all.is_empty() {
-        all = compare_across_reads(masks, actual, expected);
+    // Missing data also lowers the numbers of distinct values.
+    if all.iter().all(|difference| difference.change == Change::Value) {
+        let mut counts = compare_across_reads(masks, actual, expected);
+        counts.retain(|count| all.iter().all(|difference| difference.field != count.field));
+        all.append(&mut counts);
     }
     all
 }

@@ -5,7 +5,7 @@
 
 use super::differences::{Difference, compare};
 use super::masks::{Masks, Relation};
-use crate::data::{ACCEPTED, Class, Experiment, Order, Reply, Trial, Variation};
+use crate::data::{ACCEPTED, Class, Delays, Experiment, Order, Reply, Trial, Variation};
 use crate::run::references::{Runner, run_control};
 use squall_config::programs::Config;
 use squall_engine::plan::Plan;
@@ -20,6 +20,25 @@ use std::sync::Arc;
 /// check before the other request removed the resource or the permission.
 const GONE: [u16; 4] = [401, 403, 404, 410];
 
+/// Which reads of its trials a judge compares.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Reading {
+    /// The experiment has no late read.
+    Only,
+    Early,
+    Late,
+}
+
+/// Which errors a request may get, although it does not in sequence.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Errors {
+    None,
+    /// A 5xx, or no response.
+    OfServer,
+    /// Also an error in a body: after a fault, its request may have taken effect.
+    AlsoInBody,
+}
+
 pub(crate) struct Judge<'a> {
     plan: &'a Plan,
     pub(crate) config: Config,
@@ -30,16 +49,20 @@ pub(crate) struct Judge<'a> {
     pub(crate) defers_confirmation: bool,
     /// Whether the verdict lacks a wait for a recovery.
     pub(crate) has_deferred: Cell<bool>,
+    pub(crate) reading: Reading,
+    /// The reason code with which a repro has failed.
+    pub(crate) recorded_reason: Option<String>,
 }
 
 /// The sequential runs that a trial may equal.
 pub(crate) struct Allowed {
     /// The most likely order comes first.
     pub(crate) orders: Vec<Order>,
-    /// Whether a request may get a 5xx or no response, although it does not in sequence.
-    pub(crate) errors: bool,
+    pub(crate) errors: Errors,
     /// The variation that has the harmless side effects of the experiment.
     pub(crate) variation: Variation,
+    /// What the experiment has added to the durations of its requests, and to the age of its data.
+    pub(crate) delays: Option<Delays>,
 }
 
 impl Allowed {
@@ -51,7 +74,7 @@ impl Allowed {
                 .iter()
                 .all(|(client, reply)| order.contains(client) || !reply.is_success())
         });
-        Allowed { orders, errors: true, variation: Variation::Paused }
+        Allowed { orders, errors: Errors::OfServer, variation: Variation::Paused, delays: None }
     }
 
     /// Allows both orders of two requests, and the runs that leave out those that have failed.
@@ -66,7 +89,9 @@ impl Allowed {
             references.push((order.clone(), Variation::Plain));
             references.push((order.clone(), Variation::Later));
         }
-        for variation in [Variation::Twice, self.variation.clone(), Variation::Reseeded] {
+        let delayed = self.delays.clone().map(Variation::Delayed);
+        let others = [Variation::Twice, self.variation.clone(), Variation::Reseeded];
+        for variation in others.into_iter().chain(delayed) {
             references.extend(self.orders.iter().map(|order| (order.clone(), variation.clone())));
         }
         references
@@ -84,7 +109,7 @@ pub(crate) struct Nearest {
 
 /// Returns the replies of a reference for which the trial's status is not allowed.
 pub(crate) fn list_unexpected<'r>(
-    allows_errors: bool,
+    errors: Errors,
     actual: &BTreeMap<u32, Reply>,
     reference: &'r BTreeMap<u32, Reply>,
 ) -> Vec<&'r Reply> {
@@ -92,9 +117,11 @@ pub(crate) fn list_unexpected<'r>(
     let is_synchronous = reference.values().all(|reply| reply.status != ACCEPTED);
     let is_allowed = |actual: &Reply, expected: &Reply| {
         actual.class == expected.class
-            || actual.class == Class::Unknown && allows_errors
+            || actual.class == Class::Unknown && errors != Errors::None
+            || actual.error_in_body.is_some() && errors == Errors::AlsoInBody
             || actual.status == ACCEPTED && is_synchronous
             || GONE.contains(&expected.status)
+            || expected.is_gone
             || !actual.is_success() && !expected.is_success()
     };
     let unexpected = reference.iter().filter(|(client, reply)| !is_allowed(&actual[client], reply));
@@ -133,7 +160,13 @@ impl<'a> Judge<'a> {
             run,
             defers_confirmation: experiment.defers_confirmation,
             has_deferred: Cell::new(false),
+            reading: Reading::Only,
+            recorded_reason: experiment.failure.as_ref().map(|failure| failure.reason.clone()),
         }
+    }
+
+    pub(crate) fn allows(&self, code: Waiver) -> bool {
+        self.plan.checks.allows(code.name())
     }
 
     /// Returns true if `checks.deny` turns a warning into a violation.
@@ -147,7 +180,20 @@ impl<'a> Judge<'a> {
         order: &[u32],
         variation: &Variation,
     ) -> Result<Option<Arc<Trial>>, PlanError> {
-        run_control(&variation.to_plan(&self.experiment, order, self.plan), self.run)
+        let mut experiment = self.experiment.clone();
+        if self.reading == Reading::Early && *variation == Variation::Twice {
+            // If the first data aged before the second is read, its state would be masked.
+            (experiment.settling_time, experiment.has_fault) = (None, false);
+        }
+        self.run_plan(&variation.to_plan(&experiment, order, self.plan))
+    }
+
+    fn run_plan(&self, plan: &Plan) -> Result<Option<Arc<Trial>>, PlanError> {
+        let trial = run_control(plan, self.run)?;
+        if self.reading != Reading::Late {
+            return Ok(trial);
+        }
+        Ok(trial.map(|trial| trial.at_late_read().map_or(trial, Arc::new)))
     }
 
     /// Returns the trial of another experiment, unless its run or its setup has failed.
@@ -155,7 +201,7 @@ impl<'a> Judge<'a> {
         &self,
         experiment: &Experiment,
     ) -> Result<Option<Arc<Trial>>, PlanError> {
-        run_control(&experiment.to_plan(self.plan), self.run)
+        self.run_plan(&experiment.to_plan(self.plan))
     }
 
     /// Returns the plain reference that `trial` repeats, if their differences are harmless.

@@ -7,4 +7,5 @@ pub(crate) mod polls;
 pub(crate) mod recorded_failure;
 pub(crate) mod resource;
 pub(crate) mod rows;
+pub(crate) mod settling;
 pub(crate) mod vacuity;

@@ -1,6 +1,7 @@
 //! The calls that a script sends, and the steps that they cause.
 
 use super::{Point, Reply, traffic};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use squall_config::programs::{Config, Declaration};
 
@@ -101,4 +102,14 @@ pub struct FileUse {
 #[derive(Clone, Copy, Debug)]
 pub struct GoServer {
     pub has_race_detector: bool,
+}
+
+/// A crash of a program during the API trial.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TrialCrash {
+    pub sentence: String,
+    /// The operation that the trial was working on.
+    pub operation: String,
+    /// The requests that may have caused the crash, the likeliest last.
+    pub(crate) suspects: Vec<Declaration>,
 }

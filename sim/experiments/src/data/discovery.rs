@@ -2,6 +2,7 @@
 
 use super::{Access, Class, Point};
 use serde::{Deserialize, Serialize};
+use squall_engine::units::Span;
 use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -28,6 +29,8 @@ pub(crate) struct Survey {
     /// Where the request can get a fault, in the order of its steps.
     pub(crate) places: Vec<Place>,
     pub(crate) has_go_server: bool,
+    /// See [`crate::Experiment::settling_time`].
+    pub(crate) settling_time: Option<Span>,
 }
 
 impl Survey {

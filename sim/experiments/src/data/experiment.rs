@@ -7,6 +7,7 @@ use squall_config::programs::{Config, initial_nodes_of, is_default};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
 use squall_engine::subject::PlanKey;
+use squall_engine::units::Span;
 
 /// The clients of an experiment, unless it is a burst.
 pub const CLIENTS: u32 = 2;
@@ -34,6 +35,9 @@ pub struct Experiment {
     /// Whether the requests wait until the background work of the setup has ended.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) settles: bool,
+    /// How long the result of the requests keeps changing. The reads are repeated after this time.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) settling_time: Option<Span>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) extension: Option<Extension>,
     /// Selects the rules that the plans of earlier releases lack.
@@ -173,6 +177,7 @@ impl Experiment {
             has_fault: false,
             reads_late: false,
             settles: false,
+            settling_time: None,
             extension: None,
             revision: REVISION,
             volatile: Vec::new(),
@@ -193,6 +198,11 @@ impl Experiment {
         self.revision >= 2
     }
 
+    /// Returns true if a kill ends the clients' sessions. A dead one delays a read by a timeout.
+    pub fn closes_dead_sessions(&self) -> bool {
+        self.revision >= 2
+    }
+
     /// Returns true if two texts of one request differ.
     pub(crate) fn sends_distinct_texts(&self) -> bool {
         self.revision >= 1
@@ -208,6 +218,10 @@ impl Experiment {
     /// operations.
     pub(crate) fn has_field_as_cause(&self) -> bool {
         self.revision == 0
+    }
+
+    pub fn repeats_crash(&self) -> bool {
+        self.schedule == Schedule::Crash
     }
 
     /// Returns the clients in the order of the requests.
@@ -230,7 +244,7 @@ impl Experiment {
         Experiment { schedule, ..self.clone() }
     }
 
-    pub(crate) fn of_plan(plan: &Plan) -> Option<Experiment> {
+    pub fn of_plan(plan: &Plan) -> Option<Experiment> {
         Experiment::deserialize(&plan.config[PlanKey::Experiment.name()]).ok()
     }
 

@@ -17,7 +17,7 @@ mod trial;
 mod verdict;
 
 pub(crate) use accesses::{Access, list_accesses, trim_accesses};
-pub use calls::{Call, CallRecord, FileUse, GoServer, NO_SESSION, Step};
+pub use calls::{Call, CallRecord, FileUse, GoServer, NO_SESSION, Step, TrialCrash};
 pub(crate) use discovery::{Discovery, Place, ScreenedPair, Survey, Suspect, Transport};
 pub use experiment::{CLIENTS, Experiment};
 pub(crate) use experiment::{Group, Identity, Request, identify, name_operations};
@@ -29,13 +29,13 @@ pub use operations::{is_read, is_write};
 pub(crate) use requests::{find_swappable, make_invalid};
 pub use schedule::Point;
 pub(crate) use schedule::{
-    BURST_REQUESTS, Burst, BurstOrder, Disruption, Extension, Fault, Hold, Idle, Order, Schedule,
-    Screen, Stall, Variation,
+    BURST_REQUESTS, Burst, BurstOrder, Delays, Disruption, Extension, Fault, Hold, Idle, Order,
+    RequestHold, Schedule, Screen, Stall, Variation,
 };
 pub(crate) use tables::table_field;
 pub use tables::{Row, Table, Tables};
 pub(crate) use text::{child_field, hash, shorten};
 pub(crate) use trial::{ACCEPTED, CallCount, Delay, Hang, Key, Later, State, TOO_MANY_REQUESTS};
-pub use trial::{Class, Reply, Trial};
+pub use trial::{Class, Panic, Reply, Trial};
 pub(crate) use verdict::RecordedFailure;
 pub use verdict::{ExperimentResult, Failure, FindingKey, Reason, Verdict};

@@ -19,6 +19,8 @@ pub(crate) enum Schedule {
     Background,
     /// One request, to find the locks that it passes.
     Locks,
+    /// One request that has crashed a program in the API trial.
+    Crash,
     /// Requests one at a time, so that experiments can be compared with them.
     Reference(Variation),
     Simultaneous,
@@ -38,9 +40,11 @@ impl Schedule {
             Schedule::Reference(_) => None,
             Schedule::Burst(_) | Schedule::Idle(_) | Schedule::Screen(_) => Some(0),
             Schedule::Fault(Fault { disruption: Disruption::PauseAndSend, .. }) => Some(2),
-            Schedule::Survey | Schedule::Background | Schedule::Locks | Schedule::Fault(_) => {
-                Some(1)
-            }
+            Schedule::Survey
+            | Schedule::Background
+            | Schedule::Locks
+            | Schedule::Crash
+            | Schedule::Fault(_) => Some(1),
             Schedule::Simultaneous
             | Schedule::Hold(_)
             | Schedule::Rejection
@@ -103,6 +107,10 @@ pub(crate) enum Variation {
     Restarted(String),
     /// A pause separates the requests, in which workers can finish.
     Paused,
+    /// The run has the delays that an experiment has added, which change durations and ages.
+    Delayed(Delays),
+    /// The reads come this much later, unless the programs are too busy to wait that long.
+    Aged(Span),
     /// The boot has another seed and date, which changes random values.
     Reseeded,
     /// The run ends by repeating a write, as experiments do.
@@ -114,6 +122,21 @@ pub(crate) enum Variation {
     /// The reads do not wait for the request's background work. They follow the reply, or run while
     /// that work is held at a point: before its call, or if the flag is set, after it.
     Unfinished(Option<(Point, bool)>),
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Delays {
+    pub(crate) holds: Vec<RequestHold>,
+    /// How much later than in other references the reads begin.
+    pub(crate) reads: Span,
+}
+
+/// Where the request of a client is held, although no other request runs meanwhile.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RequestHold {
+    pub(crate) client: u32,
+    pub(crate) point: Point,
+    pub(crate) is_lock: bool,
 }
 
 /// What a run waits for after its experiment. Only controls have this.

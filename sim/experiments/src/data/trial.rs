@@ -4,7 +4,8 @@ use super::{CallRecord, GoServer, ScreenedPair, Step, Tables, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use squall_config::programs::{ETAG, select_result};
-use squall_engine::ids::EventId;
+use squall_engine::ids::{EventId, Time};
+use squall_engine::scenario::Waiver;
 use squall_engine::units::Span;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,6 +30,10 @@ pub struct Reply {
     /// The HTTP status, or 0.
     pub status: u16,
     pub body: Value,
+    /// The field by which a 2xx reports an error, and its value, as in `"code": 7`.
+    pub error_in_body: Option<String>,
+    /// Whether `error_in_body` is known to stand for a 404.
+    pub is_gone: bool,
     /// The result as the operation's `model` has decoded it.
     pub answer: Option<Value>,
     /// The last path segment of `Location`.
@@ -66,6 +71,11 @@ impl Reply {
         self.class == Class::Succeeded
     }
 
+    /// Returns true for a 5xx or a timeout, and for an error in a body, which can stand for a 5xx.
+    pub(crate) fn may_be_server_error(&self) -> bool {
+        self.class == Class::Unknown || self.error_in_body.is_some()
+    }
+
     pub(crate) fn was_sent(&self) -> bool {
         !self.request.is_empty()
     }
@@ -89,6 +99,9 @@ impl Reply {
     }
 
     pub fn describe_status(&self) -> String {
+        if let Some(error) = &self.error_in_body {
+            return format!("status {} with {error}", self.status);
+        }
         match (self.status, self.class) {
             (0, Class::Succeeded) => "a result".to_string(),
             (0, Class::Rejected) => "a rejection".to_string(),
@@ -160,6 +173,16 @@ pub(crate) struct Hang {
     pub(crate) waited: Span,
 }
 
+/// A panic or an uncaught exception after which its node has kept running.
+#[derive(Clone, Debug)]
+pub struct Panic {
+    /// The report without its numbers, which identifies the panic in other runs.
+    pub cause: String,
+    pub sentence: String,
+    /// The code by which `checks.allow` accepts the panic.
+    pub waiver: Waiver,
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Trial {
     /// Whether the run has ended before its script did.
@@ -172,6 +195,14 @@ pub struct Trial {
     /// The node at which the hold or the fault took place.
     pub(crate) reached: Option<String>,
     pub(crate) state: State,
+    /// When the first request was sent.
+    pub(crate) sent_at: Time,
+    /// By how much the time from then to the end of the reads has exceeded the planned waits.
+    pub(crate) extra_age: Span,
+    /// The states and the rows after the settling time. See [`Trial::at_late_read`].
+    pub(crate) late: Option<Box<Trial>>,
+    /// The panics up to the end of the reads.
+    pub(crate) panics: Vec<Panic>,
     /// The state after a repetition with new data, or the states of the replicas.
     pub(crate) other_states: Vec<State>,
     /// The rows before the reads, and those after a repetition with new data.
@@ -213,7 +244,32 @@ impl Trial {
         let databases = self.extended_tables.iter().chain([&self.tables]);
         let rows =
             databases.flat_map(|tables| tables.by_name.values()).flat_map(|table| &table.rows);
-        bodies.chain(rows.map(|row| row.len() * VALUE_SIZE)).sum()
+        let late = self.late.as_deref().map(Trial::size);
+        bodies.chain(rows.map(|row| row.len() * VALUE_SIZE)).chain(late).sum()
+    }
+
+    /// Returns the trial with the results of its late read in place of the early ones.
+    pub(crate) fn at_late_read(&self) -> Option<Trial> {
+        let Trial { state, other_states, tables, extended_tables, limited_reads, .. } =
+            self.late.as_deref()?.clone();
+        Some(Trial {
+            state,
+            other_states,
+            tables,
+            extended_tables,
+            limited_reads,
+            late: None,
+            ..self.clone()
+        })
+    }
+
+    /// Adds the results of a repetition with new data.
+    pub(crate) fn add_repetition(&mut self, repetition: Trial) {
+        if let Some((late, repeated)) = self.late.as_mut().zip(repetition.late) {
+            late.add_repetition(*repeated);
+        }
+        self.other_states.push(repetition.state);
+        self.extended_tables = Some(repetition.tables);
     }
 
     pub(crate) fn has_same_classes(&self, other: &Trial) -> bool {

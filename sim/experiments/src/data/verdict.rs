@@ -27,7 +27,9 @@ pub struct ExperimentResult {
     pub(crate) discovery: Option<Discovery>,
     pub(crate) failure: Option<RecordedFailure>,
     /// The reason code and the cause of a difference, even if that is unconfirmed.
-    pub(crate) finding: Option<FindingKey>,
+    pub finding: Option<FindingKey>,
+    /// All fields that differ, the cause's first.
+    pub(crate) fields: Vec<String>,
     pub(crate) is_effective: bool,
 }
 
@@ -76,12 +78,23 @@ pub(crate) struct RecordedFailure {
     /// Whether the field varied between sequential runs, and differed in a value that did not.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) was_varying: bool,
+    /// Whether only the late read has shown the failure.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) is_late: bool,
     /// What the rules excused even in the failing run.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) excused: Vec<String>,
 }
 
 impl ExperimentResult {
+    pub(crate) fn add_fields<'f>(&mut self, fields: impl IntoIterator<Item = &'f String>) {
+        for field in fields {
+            if !self.fields.contains(field) {
+                self.fields.push(field.clone());
+            }
+        }
+    }
+
     /// Returns what a trial shows without a comparison, even if a program has failed in its run.
     pub fn without_verdict(trial: &Trial) -> ExperimentResult {
         let discovery =

@@ -5,6 +5,7 @@ use super::fields::{list_slots, omit};
 use super::producers::Producer;
 use super::progress::{Omission, Task};
 use super::trial::{ApiTrial, Stop};
+use crate::data::TrialCrash;
 use squall_config::api::{Endpoint, to_unused};
 use squall_config::programs::{ACCOUNT, Argument, Declaration};
 use squall_engine::units::Span;
@@ -43,6 +44,36 @@ impl ApiTrial<'_> {
         } else {
             self.recover(caller)
         }
+    }
+
+    /// Records a crash during a task, with its suspects, and asks for a boot.
+    pub(super) fn record_crash(
+        &mut self,
+        caller: &TrialCaller<'_>,
+        task: &Task,
+    ) -> Result<(), Stop> {
+        let Some((call, problem)) =
+            caller.system.last_call_before_crash().zip(caller.system.failure())
+        else {
+            return Ok(());
+        };
+        let mut last = call.declaration(self.config).clone();
+        for (name, argument) in &mut last.args {
+            // An id without an earlier call is one that the trial has invented.
+            if argument.source().is_some() && call.ancestors.is_empty() {
+                *argument = Argument::Choice(Vec::from_iter(call.args.get(name).cloned()));
+            }
+        }
+        let operation = task.operation().unwrap_or("request").to_string();
+        let blamed =
+            self.progress.harmful.get(&operation).map(|omission| omission.declaration.clone());
+        let sentence = format!("after `{}`, {problem}", blamed.as_ref().unwrap_or(&last).line());
+        let mut suspects = Vec::from_iter([last].into_iter().chain(blamed));
+        suspects.dedup();
+        if self.progress.crashes.iter().all(|earlier| earlier.suspects != suspects) {
+            self.progress.crashes.push(TrialCrash { sentence, operation, suspects });
+        }
+        Err(Stop::Reboot)
     }
 
     /// Describes the failure of the probes, if a request may have changed a setting of the service.

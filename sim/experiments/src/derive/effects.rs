@@ -48,6 +48,18 @@ fn observe(reply: &Reply) -> Observation {
     Observation { status: reply.status, body: without_timestamps(&reply.body) }
 }
 
+/// Returns true if a response, or the data in its envelope, is stable and then changes. An envelope
+/// may have a new trace id each time.
+fn is_effect(first: &Observation, before: &Observation, after: &Observation) -> bool {
+    let mut members = before.body.as_object().into_iter().flatten();
+    first == before && before != after
+        || members.any(|(key, data)| {
+            (data.is_object() || data.is_array())
+                && first.body[key] == *data
+                && after.body[key] != *data
+        })
+}
+
 /// Returns true if an operation is worth testing as a read. One that sends a text, such as a new
 /// password, may have an effect that no response shows.
 pub(super) fn may_be_read(endpoint: &Endpoint, request: &Declaration) -> bool {
@@ -129,9 +141,20 @@ impl ApiTrial<'_> {
         false
     }
 
-    /// Returns true if a request on new data changes the response to a read.
     fn has_effect(&self, caller: &mut TrialCaller<'_>, name: &str) -> bool {
-        let (working, data) = (&self.progress.working, caller.new_data_set());
+        let data = caller.new_data_set();
+        let (_, has_changed) = self.watch_effect(caller, name, data);
+        has_changed
+    }
+
+    /// Sends a request. Returns its reply, and whether it has changed the response to a read.
+    pub(super) fn watch_effect(
+        &self,
+        caller: &mut TrialCaller<'_>,
+        name: &str,
+        data: DataSet,
+    ) -> (Reply, bool) {
+        let working = &self.progress.working;
         let (request, setup) = (&working[name], self.list_setup(&working[name]));
         let producers =
             self.progress.producers.iter().filter(|own| own.is_read && own.name != name);
@@ -140,15 +163,18 @@ impl ApiTrial<'_> {
             !read.sources().any(|source| setup.iter().any(|own| own == source))
         });
         reads.truncate(READS_MAX);
-        if self.set_up(caller, request, data).is_err() {
-            return true;
+        if let Err(problem) = self.set_up(caller, request, data) {
+            return (Reply::unsent(problem), true);
         }
         let firsts = self.read_all(caller, &reads, data);
+        caller.wait(DEFAULT_WAIT);
         let before = repeat_all(caller, &reads, &firsts);
-        self.call_on(caller, request, data);
+        let reply = self.call_on(caller, request, data);
+        caller.wait(DEFAULT_WAIT);
         let after = repeat_all(caller, &reads, &firsts);
-        let is_stable = |index: &usize| observe(&firsts[*index]) == before[*index];
-        (0..reads.len()).filter(is_stable).any(|index| before[index] != after[index])
+        let has_changed =
+            |index: usize| is_effect(&observe(&firsts[index]), &before[index], &after[index]);
+        (reply, (0..reads.len()).any(has_changed))
     }
 
     /// Creates the data of all reads, and then sends each.

@@ -6,7 +6,9 @@ use crate::run::system::Client;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use squall_config::api::Exchange;
-use squall_config::programs::{Argument, Config, Declarations, expand, find_item, plain_text};
+use squall_config::programs::{
+    Argument, Config, Declarations, SuccessMark, expand, find_item, plain_text,
+};
 use squall_engine::ids::Time;
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -28,6 +30,7 @@ struct Mock<'a> {
     config: &'a Config,
     description: &'a str,
     handler: Handler,
+    success: SuccessMark,
     state: Value,
     now: Time,
     draws: Cell<u64>,
@@ -82,6 +85,8 @@ impl Client for Mock<'_> {
             let row = body.pointer(list).and_then(|list| find_item(list, &value_of(key)));
             body = row.cloned().unwrap_or_default();
         }
+        let is_error = status == 200 && self.success.find_error(&body).is_some();
+        let status = if is_error { super::STATUS_OF_ERROR_IN_BODY } else { status };
         let class = match status {
             200..300 => Class::Succeeded,
             300..500 => Class::Rejected,
@@ -126,6 +131,10 @@ impl Services for Mock<'_> {
         self.login_steps = steps.into();
     }
 
+    fn last_call_before_crash(&self) -> Option<&Call> {
+        None
+    }
+
     fn failure(&self) -> Option<String> {
         None
     }
@@ -136,6 +145,7 @@ pub(super) struct Tried {
     /// The operations that are not skipped.
     pub(super) operations: Declarations,
     pub(super) session: Value,
+    pub(super) success: Value,
     pub(super) report: String,
     pub(super) requests: usize,
 }
@@ -180,6 +190,7 @@ impl<'a> Setting<'a> {
                 config: &config,
                 description: &description,
                 handler: self.handler,
+                success: trial.success_mark().cloned().unwrap_or_default(),
                 state: json!({}),
                 now: Time::ZERO,
                 draws: Cell::new(0),
@@ -206,6 +217,7 @@ impl<'a> Setting<'a> {
                     return Tried {
                         operations,
                         session,
+                        success: derivation.config["success"].clone(),
                         report: derivation.report.join("\n"),
                         requests,
                     };

@@ -9,6 +9,7 @@
 //! | change it after a `rejection` | `changes`, `values`, `as_read` |
 //! | find the writes that must precede it | `states` |
 //! | leave out what disturbs the others | `damage`, `read_backs` |
+//! | learn how a 2xx reports an error | `success` |
 //! | find an update's single fields, and tell reads from writes | `edits`, `effects` |
 //! | send the requests of a recording, in place of the first four | `recorded` |
 //!
@@ -42,6 +43,9 @@ mod requests;
 mod serialization;
 mod servers;
 mod states;
+mod success;
+#[cfg(test)]
+mod success_tests;
 #[cfg(test)]
 mod tests;
 mod trial;
@@ -60,6 +64,9 @@ use crate::data::Call;
 use crate::run::system::Client;
 use serde_json::{Map, Value};
 
+/// The status that [`Services`] give an error inside a 2xx. It suggests the most kinds of change.
+pub const STATUS_OF_ERROR_IN_BODY: u16 = 400;
+
 type Args = Map<String, Value>;
 
 /// The programs of a scenario while they run without faults.
@@ -74,4 +81,6 @@ pub trait Services: Client {
     fn set_login_steps(&mut self, steps: Vec<Call>);
     /// Describes how a program has failed, if one has.
     fn failure(&self) -> Option<String>;
+    /// If that failure is a crash, and no orderly exit, returns the last call before it.
+    fn last_call_before_crash(&self) -> Option<&Call>;
 }

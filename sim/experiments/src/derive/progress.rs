@@ -3,8 +3,9 @@
 use super::links::Established;
 use super::producers::Producer;
 use super::recorded::Attempt;
+use crate::data::TrialCrash;
 use serde::{Deserialize, Serialize};
-use squall_config::programs::{Declaration, Declarations};
+use squall_config::programs::{Declaration, Declarations, SuccessMark};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A step of the trial. Most are about one operation.
@@ -27,10 +28,25 @@ pub(super) enum Task {
     CheckDamage(String),
     /// Plans the remaining tasks, for the operations that do no damage.
     EndChecks,
+    LearnSuccess,
     FindBodies(String),
     /// Tests whether an operation other than a `GET` only reads.
     Classify(String),
     FindWritingReads,
+}
+
+impl Task {
+    pub(super) fn operation(&self) -> Option<&str> {
+        match self {
+            Task::Try(name)
+            | Task::TryAfterOthers(name)
+            | Task::TryAlone(name)
+            | Task::CheckDamage(name)
+            | Task::FindBodies(name)
+            | Task::Classify(name) => Some(name),
+            _ => None,
+        }
+    }
 }
 
 /// An endpoint that the workload leaves out.
@@ -83,6 +99,10 @@ pub struct Progress {
     /// How each recorded operation is sent.
     #[serde(default)]
     pub(super) attempts: BTreeMap<String, Attempt>,
+    #[serde(default)]
+    pub(super) success: Option<SuccessMark>,
+    #[serde(default)]
+    pub(super) crashes: Vec<TrialCrash>,
 }
 
 impl Progress {

@@ -6,6 +6,7 @@ use super::trial::ApiTrial;
 use serde_json::{Map, Value, json};
 use squall_config::api::Endpoint;
 use squall_config::programs::Declaration;
+use squall_config::toml::format_value;
 use squall_engine::scenario::error::closest_match;
 use squall_engine::subject::Derivation;
 use std::collections::BTreeMap;
@@ -45,6 +46,7 @@ impl ApiTrial<'_> {
         let mut derivation = Derivation::default();
         derivation.config = self.to_config();
         derivation.report = self.report();
+        derivation.crashes = self.progress.crashes.iter().map(|crash| json!(crash)).collect();
         for endpoint in self.endpoints.iter().filter(|endpoint| !self.is_replaced(endpoint)) {
             derivation.described.push(endpoint.name.clone());
             if self
@@ -94,6 +96,9 @@ impl ApiTrial<'_> {
         if !protos.is_empty() {
             config["protos"] = protos.into();
         }
+        if let Some(mark) = &self.progress.success {
+            config["success"] = json!(mark);
+        }
         if self.replayed.is_some() {
             config["session"] = json!(self.config.session);
         }
@@ -134,6 +139,10 @@ impl ApiTrial<'_> {
             format!("  writes that succeed: {written} of {}", writes.len()),
             format!("  read back: {checked}"),
         ];
+        lines.extend(self.progress.success.iter().map(|mark| {
+            let table = format_value(&json!(mark));
+            format!("  learned `config.success = {table}`: a 2xx with another value is a rejection")
+        }));
         let unchecked = self.join_working(|own| {
             own.derived
                 && own.line().starts_with("POST ")

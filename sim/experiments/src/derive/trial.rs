@@ -120,6 +120,7 @@ impl<'a> ApiTrial<'a> {
         while let Some(task) = self.progress.tasks.pop_front() {
             self.progress.finished_tasks += 1;
             let result = self.run_task(caller, &task);
+            let result = self.record_crash(caller, &task).and(result);
             let (finished, waiting) = (self.progress.finished_tasks, self.progress.tasks.len());
             if on_progress(finished, finished + waiting).is_break() && waiting > 0 {
                 return Err(Stop::Cancelled);
@@ -189,14 +190,7 @@ impl<'a> ApiTrial<'a> {
     }
 
     fn run_task(&mut self, caller: &mut TrialCaller<'_>, task: &Task) -> Result<(), Stop> {
-        let endpoint = match task {
-            Task::Try(name)
-            | Task::TryAfterOthers(name)
-            | Task::TryAlone(name)
-            | Task::FindBodies(name)
-            | Task::Classify(name) => self.find_endpoint(name).cloned(),
-            _ => None,
-        };
+        let endpoint = task.operation().and_then(|name| self.find_endpoint(name)).cloned();
         let is_read = match task {
             Task::Try(_) => endpoint.as_ref().is_some_and(|own| own.method == "GET"),
             Task::CheckDamage(name) => {
@@ -218,6 +212,7 @@ impl<'a> ApiTrial<'a> {
             (Task::FindBodies(_), Some(endpoint)) => return self.find_bodies(caller, endpoint),
             (Task::Classify(_), Some(endpoint)) => self.classify(caller, endpoint),
             (Task::FindWritingReads, _) => self.find_writing_reads(caller),
+            (Task::LearnSuccess, _) => return self.learn_success(caller),
             (Task::EndPass, _) => self.end_pass(),
             (Task::BeginChecks, _) => self.begin_checks(caller),
             (Task::EndChecks, _) => self.end_checks(),
@@ -269,6 +264,7 @@ impl<'a> ApiTrial<'a> {
             }
         }
         let Progress { working, tasks, .. } = &mut self.progress;
+        tasks.push_back(Task::LearnSuccess);
         let others = working.iter().filter(|(_, own)| own.derived && !own.is_get());
         tasks.extend(others.clone().map(|(name, _)| Task::FindBodies(name.clone())));
         tasks.extend(others.map(|(name, _)| Task::Classify(name.clone())));

@@ -5,7 +5,7 @@ use super::wording::{
 };
 use super::{collisions, steps};
 use crate::compare::differences::Difference;
-use crate::compare::judge::{Allowed, Judge, Nearest};
+use crate::compare::judge::{Allowed, Judge, Nearest, Reading};
 use crate::compare::rows::RowJudge;
 use crate::data::{Reason, Trial, Verdict};
 use squall_engine::subject::PlanError;
@@ -62,6 +62,14 @@ impl Judge<'_> {
         if collision.is_none() || self.experiment.has_fault {
             sentences.extend(describe(&located));
         }
+        if self.reading == Reading::Late
+            && let Some(time) = self.experiment.settling_time
+        {
+            sentences.push(format!(
+                "This is the late read, {} after the first.",
+                time.to_rounded_string()
+            ));
+        }
         sentences.extend(remark.clone());
         differences.truncate(DIFFERENCES_MAX - new_rows.len().min(DIFFERENCES_MAX / 2));
         differences.extend_from_slice(new_rows);
@@ -69,6 +77,7 @@ impl Judge<'_> {
         let failure = verdict.fail(reason, sentences.join(" "), &differences);
         failure.witnesses.extend(trial.replies.values().filter_map(|reply| reply.event));
         failure.witnesses.sort();
+        verdict.result.add_fields(nearest.differences.iter().map(|difference| &difference.field));
         Ok(())
     }
 }

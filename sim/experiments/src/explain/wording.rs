@@ -30,6 +30,7 @@ impl Verdict {
         self.comparison.differences = shown.map(to_row).collect();
         (self.is_effective, self.comparison.vacuous) = (true, None);
         let Difference { field, event, .. } = &differences[0];
+        self.result.fields = vec![field.clone()];
         let witnesses = Vec::from_iter(*event);
         self.failure.insert(Failure { reason, cause: field.clone(), sentence, witnesses })
     }

@@ -3,7 +3,7 @@
 
 use super::planning::Planning;
 use super::work::{Entry, Work};
-use super::{Standalone, races, recovery};
+use super::{Standalone, panics, races, recovery};
 use crate::compare::differences::Difference;
 use crate::compare::judge::Judge;
 use crate::data::{
@@ -16,6 +16,7 @@ use squall_config::programs::Config;
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::PlanError;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 const RESOURCES: usize = 3;
 const WRITES_MAX: usize = 8;
@@ -114,6 +115,8 @@ impl Standalone for Burst {
             let reply = if is_sent { caller.finish(call.client) } else { caller.send(call) };
             trial.burst.push(Later { operation: call.operation.clone(), reply });
         }
+        // A handler may panic because its client hangs up.
+        trial.panics = caller.system.list_panics();
         for (call, sent) in calls.iter().zip(&trial.burst) {
             if sent.reply.is_unanswered() {
                 caller.system.apply(Action::HangUp(call.client));
@@ -130,6 +133,46 @@ impl Standalone for Burst {
         trial: &Trial,
         verdict: &mut Verdict,
     ) -> Result<(), PlanError> {
+        self.compare_replies(judge, trial, verdict)?;
+        let mut references = Vec::new();
+        for sending in [BurstOrder::Forwards, BurstOrder::Backwards] {
+            if panics::list_new(judge, trial, &references).is_empty() {
+                return Ok(());
+            }
+            let Some(reference) = self.run_in_order(judge, sending, verdict)? else {
+                return Ok(());
+            };
+            references.push(reference);
+        }
+        let context =
+            format!("No sequential run has that. {BURST_REQUESTS} requests were sent at once.");
+        panics::report(judge, &panics::list_new(judge, trial, &references), &context, verdict);
+        Ok(())
+    }
+}
+
+impl Burst {
+    /// Runs a reference. If that fails, the verdict is undecided.
+    fn run_in_order(
+        &self,
+        judge: &Judge<'_>,
+        sending: BurstOrder,
+        verdict: &mut Verdict,
+    ) -> Result<Option<Arc<Trial>>, PlanError> {
+        let in_order = Schedule::Burst(Burst { sending, ..self.clone() });
+        let reference = judge.run_control(&judge.experiment.with_schedule(in_order))?;
+        if reference.is_none() {
+            verdict.undecided = Some("a program failed in a reference run of a burst".into());
+        }
+        Ok(reference)
+    }
+
+    fn compare_replies(
+        &self,
+        judge: &Judge<'_>,
+        trial: &Trial,
+        verdict: &mut Verdict,
+    ) -> Result<(), PlanError> {
         let mut errors = list_errors(&judge.config, &trial.burst);
         let is_broken = |sent: &Later| sent.has_failed() && sent.reply.class == Class::Unknown;
         let mut broken =
@@ -138,10 +181,7 @@ impl Standalone for Burst {
             if errors.is_empty() && broken.is_empty() {
                 return Ok(());
             }
-            let schedule = Schedule::Burst(Burst { sending, ..self.clone() });
-            let Some(reference) = judge.run_control(&judge.experiment.with_schedule(schedule))?
-            else {
-                verdict.undecided = Some("a program failed in a reference run of a burst".into());
+            let Some(reference) = self.run_in_order(judge, sending, verdict)? else {
                 return Ok(());
             };
             let expected = list_errors(&judge.config, &reference.burst);

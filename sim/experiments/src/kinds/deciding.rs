@@ -1,20 +1,28 @@
 //! Decides an experiment by the rules of its kind.
 
-use super::{Kind, Role, hangs};
-use crate::compare::judge::{Judge, Nearest};
+use super::{Kind, Role, hangs, panics};
+use crate::compare::judge::{Allowed, Judge, Nearest, Reading};
 use crate::compare::polls::remove_polls;
 use crate::compare::rows::RowJudge;
-use crate::data::{Experiment, Failure, FindingKey, Reason, RecordedFailure, Trial, Verdict};
+use crate::data::{
+    Delays, Experiment, Failure, FindingKey, Reason, RecordedFailure, Trial, Verdict,
+};
 use crate::explain::steps;
 use crate::run::references::Runner;
 use squall_config::programs::Config;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::PlanError;
+use std::collections::BTreeSet;
 
 /// In the cause of a failure, this text precedes the operations. `squall_explore::symptom` has it
 /// too, since the causes in baselines of release 0.1.5 end before it.
 const OPERATIONS_SEPARATOR: &str = ", after ";
+/// In a cause, this text precedes each further field. `squall_explore::symptom` has it too.
+const FIELD_SEPARATOR: &str = ", also in ";
+/// How many further fields a message names.
+const NAMED_FIELDS_MAX: usize = 4;
+
 /// Judges the trial of a run that has passed so far.
 pub fn judge(plan: &Plan, trial: &Trial, run: Runner<'_>) -> Result<Verdict, PlanError> {
     let mut replicas = trial.replicas.clone();
@@ -31,7 +39,38 @@ pub fn judge(plan: &Plan, trial: &Trial, run: Runner<'_>) -> Result<Verdict, Pla
         verdict.comparison.vacuous = Some(format!("in the setup, {error}"));
         return Ok(verdict);
     }
-    let mut judge = Judge::new(plan, config, &experiment, run);
+    let recorded = experiment.failure.as_ref();
+    let decide_at = |reading, trial: &Trial| {
+        let mut judge = Judge::new(plan, config.clone(), &experiment, run);
+        judge.reading = reading;
+        let recorded = recorded.filter(|recorded| recorded.is_late == (reading == Reading::Late));
+        decide_reading(judge, recorded, trial, verdict.clone())
+    };
+    let mut decision = match trial.at_late_read() {
+        None => decide_at(Reading::Only, trial)?,
+        Some(late) => decide_at(Reading::Early, trial)?.merge(decide_at(Reading::Late, &late)?),
+    };
+    decision.verdict.masked.extend(replicas.masked);
+    Ok(decision.conclude(&experiment))
+}
+
+/// The verdict on the early or on the late read.
+struct Decision {
+    verdict: Verdict,
+    /// Whether the failure lacks a wait for a recovery.
+    is_deferred: bool,
+    /// Whether this read has shown the failure of a repro.
+    is_recorded: bool,
+    is_denied: bool,
+}
+
+fn decide_reading(
+    mut judge: Judge<'_>,
+    recorded: Option<&RecordedFailure>,
+    trial: &Trial,
+    mut verdict: Verdict,
+) -> Result<Decision, PlanError> {
+    let experiment = judge.experiment.clone();
     let mut trial = trial.clone();
     remove_polls(&judge, &mut trial.steps)?;
     let trial = &trial;
@@ -42,34 +81,102 @@ pub fn judge(plan: &Plan, trial: &Trial, run: Runner<'_>) -> Result<Verdict, Pla
         Role::Standalone(kind) => {
             kind.decide(&mut judge, trial, &mut verdict)?;
             // These kinds compare no data, so their pass counts only as that of a repro.
-            verdict.is_effective |= experiment.failure.is_some();
+            verdict.is_effective |= recorded.is_some();
         }
         Role::Reference(_) => unreachable!("a reference runs only as a control"),
     }
-    if let Some(recorded) = &experiment.failure {
+    if let Some(recorded) = recorded {
         recorded.review(&judge, trial, &mut verdict);
     }
     if verdict.failure.is_some() && verdict.comparison.details.is_empty() && !trial.steps.is_empty()
     {
         steps::store(&judge.locate(trial)?.steps, Some(&[]), &mut verdict.comparison);
     }
-    conclude(&judge, &mut verdict);
-    verdict.masked = [judge.masks.list(), verdict.masked, replicas.masked].concat();
-    Ok(verdict)
+    verdict.masked = [judge.masks.list(), verdict.masked].concat();
+    if let Some(failure) = &mut verdict.result.failure {
+        failure.is_late = judge.reading == Reading::Late;
+    }
+    let reason = verdict.failure.as_ref().map(|failure| failure.reason);
+    let is_denied = matches!(reason, Some(Reason::Warning(code)) if judge.denies(code));
+    Ok(Decision {
+        verdict,
+        is_deferred: judge.has_deferred.get(),
+        is_recorded: recorded.is_some(),
+        is_denied,
+    })
 }
 
-/// Completes the cause of a failure and the result, and withdraws a failure that is unconfirmed.
-fn conclude(judge: &Judge<'_>, verdict: &mut Verdict) {
-    verdict.result.is_effective = verdict.is_effective;
-    let Some(Failure { reason, cause, .. }) = &mut verdict.failure else { return };
-    if !judge.experiment.has_field_as_cause() && *cause != verdict.comparison.operations {
-        *cause += &format!("{OPERATIONS_SEPARATOR}{}", verdict.comparison.operations);
+impl Decision {
+    /// Orders decisions, from a vacuous pass to a violation.
+    fn rank(&self) -> impl Ord {
+        let Verdict { failure, undecided, is_effective, is_recorded_warning, .. } = &self.verdict;
+        let is_violation = matches!(failure, Some(Failure { reason: Reason::Violation(_), .. }));
+        let fails = self.is_denied || *is_recorded_warning;
+        (
+            is_violation,
+            fails,
+            undecided.is_some(),
+            failure.is_some(),
+            self.is_recorded,
+            *is_effective,
+        )
     }
-    verdict.result.finding =
-        Some(FindingKey { reason: reason.code().to_string(), cause: cause.clone() });
-    if judge.has_deferred.get() {
-        verdict.comparison.unconfirmed = verdict.failure.take().map(|failure| failure.sentence);
-        verdict.comparison.differences.clear();
+
+    /// Returns the worse decision, or else the early one, with the fields and the masks of both.
+    fn merge(self, late: Decision) -> Decision {
+        let (mut worse, other) =
+            if late.rank() > self.rank() { (late, self) } else { (self, late) };
+        let rows_differ = |decision: &Decision| {
+            decision
+                .verdict
+                .failure
+                .as_ref()
+                .map(|failure| failure.reason == Reason::Warning(Waiver::RowsDiffer))
+        };
+        if rows_differ(&worse) == rows_differ(&other) {
+            worse.verdict.result.add_fields(&other.verdict.result.fields);
+        }
+        worse.verdict.masked.retain(|field| !other.verdict.masked.contains(field));
+        worse.verdict.masked.extend(other.verdict.masked);
+        worse
+    }
+
+    /// Completes the cause of a failure and the result, and withdraws an unconfirmed failure.
+    fn conclude(self, experiment: &Experiment) -> Verdict {
+        let mut verdict = self.verdict;
+        verdict.result.is_effective = verdict.is_effective;
+        let Some(Failure { reason, cause, sentence, .. }) = &mut verdict.failure else {
+            return verdict;
+        };
+        let further = BTreeSet::from_iter(verdict.result.fields.iter().skip(1));
+        // One panic is one finding, whichever requests have caused it.
+        if !experiment.has_field_as_cause()
+            && *reason != panics::PANIC
+            && *cause != verdict.comparison.operations
+        {
+            *cause += &format!("{OPERATIONS_SEPARATOR}{}", verdict.comparison.operations);
+        }
+        if !experiment.has_field_as_cause() && !further.is_empty() {
+            cause.extend(further.iter().map(|field| format!("{FIELD_SEPARATOR}{field}")));
+            *sentence += &format!(" The runs also differ in {}.", name_fields(&further));
+        }
+        verdict.result.finding =
+            Some(FindingKey { reason: reason.code().to_string(), cause: cause.clone() });
+        if self.is_deferred {
+            verdict.comparison.unconfirmed = verdict.failure.take().map(|failure| failure.sentence);
+            verdict.comparison.differences.clear();
+            verdict.result.fields.clear();
+        }
+        verdict
+    }
+}
+
+fn name_fields(fields: &BTreeSet<&String>) -> String {
+    let named = fields.iter().take(NAMED_FIELDS_MAX).map(|field| format!("`{field}`"));
+    let named = Vec::from_iter(named).join(", ");
+    match fields.len().saturating_sub(NAMED_FIELDS_MAX) {
+        0 => named,
+        more => format!("{named} and {more} more"),
     }
 }
 
@@ -87,7 +194,8 @@ fn decide(
         verdict.comparison.vacuous = Some(reason.to_string());
         return Ok(());
     }
-    let allowed = kind.allowed(judge.experiment.clients(), trial);
+    let delays = Some(Delays::of_trial(&judge.experiment, trial));
+    let allowed = Allowed { delays, ..kind.allowed(judge.experiment.clients(), trial) };
     let Some(mut nearest) = kind.find_nearest(judge, &allowed, trial)? else {
         let name = judge.experiment.name();
         verdict.undecided = Some(format!("a program failed in a reference run of `{name}`"));
@@ -108,10 +216,15 @@ fn decide(
     } else if nearest.has_only_errors(&allowed, trial) {
         report(Reason::Warning(Waiver::SequentialError), &nearest, verdict)?;
     } else {
+        let all = nearest.differences.clone();
         report(kind.classify(judge, trial, &mut nearest)?, &nearest, verdict)?;
+        verdict.result.add_fields(all.iter().map(|difference| &difference.field));
     }
     kind.review(judge, trial, &nearest, verdict)?;
-    if verdict.failure.is_none() {
+    panics::evaluate(judge, kind, &allowed, trial, verdict)?;
+    // A fault may delay the work that the rows of an early read show.
+    let is_in_progress = judge.reading == Reading::Early && judge.experiment.has_fault;
+    if verdict.failure.is_none() && !is_in_progress {
         let mut rows = RowJudge::default();
         if let Some(nearest) = rows.find_difference(judge, &allowed, trial)? {
             let nearest = Nearest { remark: Some("No read shows this.".to_string()), ..nearest };

@@ -2,10 +2,12 @@
 //! rules for their results.
 
 pub(crate) mod burst;
+pub(crate) mod crash;
 pub(crate) mod deciding;
 pub(crate) mod fault;
 pub(crate) mod hangs;
 pub(crate) mod idle;
+pub(crate) mod panics;
 pub(crate) mod planning;
 pub(crate) mod races;
 pub(crate) mod recovery;
@@ -161,6 +163,7 @@ impl Schedule {
             Schedule::Background => {
                 (Name::SURVEY, Role::Standalone(&fault::background::BackgroundSurvey))
             }
+            Schedule::Crash => (Name::SURVEY, Role::Standalone(&crash::CrashRepetition)),
             Schedule::Locks => (Name::SURVEY, Role::Standalone(&races::stall::LockSurvey)),
             Schedule::Simultaneous => {
                 (Name::PAIR, Role::Compared(&races::simultaneous::Simultaneous))

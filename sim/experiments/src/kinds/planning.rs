@@ -7,6 +7,7 @@ use crate::data::{
 };
 use squall_config::programs::Config;
 use squall_engine::scenario::Roster;
+use squall_engine::units::Span;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Which experiments a search has.
@@ -123,6 +124,24 @@ impl Planning {
             volatile: self.selection.volatile.clone(),
             ..Experiment::new(setup, requests, schedule, reads)
         }
+    }
+
+    /// Returns the longest settling time of some surveyed requests.
+    fn find_settling_time(&self, requests: &[Request]) -> Option<Span> {
+        let surveys =
+            requests.iter().filter_map(|request| self.find_survey(request, &Schedule::Survey));
+        surveys.filter_map(|survey| survey.settling_time).max()
+    }
+
+    /// Like [`Planning::new_experiment`], with a late read if a survey calls for one.
+    pub(crate) fn new_comparison(
+        &self,
+        requests: Vec<Request>,
+        schedule: Schedule,
+        reads: Vec<String>,
+    ) -> Experiment {
+        let settling_time = self.find_settling_time(&requests);
+        Experiment { settling_time, ..self.new_experiment(requests, schedule, reads) }
     }
 
     /// Returns the result of the survey with this schedule, unless its run has failed.

@@ -3,7 +3,7 @@
 use super::Kind;
 use super::planning::Planning;
 use super::work::{Entry, Pass, Priority, Work};
-use crate::compare::judge::{Allowed, Judge, Nearest};
+use crate::compare::judge::{Allowed, Errors, Judge, Nearest};
 use crate::data::{Call, Class, Experiment, Order, Reason, Request, Schedule, Trial};
 use crate::run::script::ScriptCaller;
 use crate::run::system::Watch;
@@ -35,7 +35,7 @@ fn plan_surveyed(planning: &Planning, requests: &[Request]) -> Vec<Work> {
         let requests =
             vec![invalid.request.clone(), Request { client: 1, ..valid.request.clone() }];
         let experiment =
-            planning.new_experiment(requests, Schedule::Rejection, planning.list_reads(&[valid]));
+            planning.new_comparison(requests, Schedule::Rejection, planning.list_reads(&[valid]));
         work.push(Work::Run(Entry::new(Pass::Second.faults(0), experiment)));
     }
     work
@@ -51,7 +51,7 @@ impl Kind for Rejection {
     }
 
     fn allowed(&self, clients: Order, trial: &Trial) -> Allowed {
-        Allowed { errors: false, ..Allowed::new(vec![vec![clients[1]]], trial) }
+        Allowed { errors: Errors::None, ..Allowed::new(vec![vec![clients[1]]], trial) }
     }
 
     fn classify(&self, _: &Judge<'_>, _: &Trial, _: &mut Nearest) -> Result<Reason, PlanError> {

@@ -30,9 +30,18 @@ impl Standalone for RequestSurvey {
             let (request, status) = (&reply.request, reply.describe_status());
             verdict.undecided = Some(format!("`{request}` now gets {status} on its own"));
         }
+        let mut settling_time = None;
         if reply.is_success() && !trial.state.is_empty() {
             judge.learn(&[], &Variation::Later)?;
             changed = judge.list_changed(trial)?;
+            let request = &judge.experiment.requests[0];
+            // The plain body of an update can repeat the values of the creation.
+            if !request.is_plain() || request.is_typical(&judge.config) {
+                let settling = judge.watch_settling(trial)?;
+                changed.extend(settling.reads);
+                settling_time = settling.time;
+                verdict.comparison.notes.extend(settling.notes);
+            }
         }
         if trial.go_server.is_some_and(|server| !server.has_race_detector) {
             let kind = judge.config.server_kind(&judge.experiment.requests[0].operation);
@@ -42,7 +51,13 @@ impl Standalone for RequestSurvey {
             verdict.comparison.notes.push(note);
         }
         let (class, has_go_server) = (reply.class, trial.go_server.is_some());
-        let survey = Survey { class, changed, has_go_server, ..Survey::of_steps(&trial.steps) };
+        let survey = Survey {
+            class,
+            changed,
+            has_go_server,
+            settling_time,
+            ..Survey::of_steps(&trial.steps)
+        };
         verdict.result.discovery = Some(Discovery::Survey(survey));
         Ok(())
     }

@@ -3,7 +3,7 @@
 
 use super::system::Client;
 use crate::data::{
-    CHOICES_MAX, Call, CallRecord, Class, Key, NO_SESSION, Reply, TOO_MANY_REQUESTS, count_choices,
+    CHOICES_MAX, Call, CallRecord, Key, NO_SESSION, Reply, TOO_MANY_REQUESTS, count_choices,
     has_key, list_targets,
 };
 use serde_json::Value;
@@ -130,7 +130,7 @@ impl<'a, S: Client + ?Sized> Caller<'a, S> {
             } else if is_unavailable && retries < BACKOFF_RETRIES {
                 let requested = reply.retry_after;
                 self.wait(requested.map_or(BACKOFF, |pause| pause.clamp(PAUSE, RETRY_AFTER_MAX)));
-            } else if reply.class == Class::Unknown && retries < self.retries {
+            } else if reply.may_be_server_error() && retries < self.retries {
                 self.wait(PAUSE);
             } else {
                 return reply;

@@ -4,7 +4,10 @@ use super::caller::PAUSE;
 use super::script::{HOLD, Script, ScriptCaller};
 use super::system::{Action, Watch};
 use super::watching::{Performance, count_calls};
-use crate::data::{Call, Experiment, Schedule, State, Trial, Variation};
+use crate::data::{
+    Call, Delays, Disruption, Experiment, Fault, Hold, Point, Request, RequestHold, Schedule,
+    Stall, State, Trial, Variation,
+};
 use squall_engine::plan::Plan;
 use squall_engine::subject::PlanError;
 use squall_engine::units::Span;
@@ -17,6 +20,8 @@ const CLOCK_STEP: i64 = 90_061_000_000_000;
 
 /// How long the idle run lasts. Workers often have a sweep once a minute.
 const IDLE: Span = Span::secs(120);
+/// Bounds the wait of [`Variation::Aged`], which each write gets.
+const AGEING_STEPS_MAX: u64 = 20_000;
 /// The time in which a server handles a call.
 const DELIVERY: Span = Span::millis(100);
 
@@ -55,9 +60,18 @@ impl Variation {
         };
         script.send_requests(&perform, trial)?;
         let steps = std::mem::take(&mut trial.steps);
-        if let Variation::Unfinished(_) = self {
-            script.read(&mut trial.state, false);
-            return Ok(());
+        match self {
+            Variation::Unfinished(_) => {
+                script.read(&mut trial.state, false);
+                return Ok(());
+            }
+            Variation::Delayed(delays) => script.wait += delays.reads,
+            Variation::Aged(age) => {
+                let (start, mut steps_left) = (script.caller.system.now(), AGEING_STEPS_MAX);
+                script.caller.idle(*age, &mut steps_left);
+                trial.idle_time = script.caller.system.now().since(start);
+            }
+            _ => {}
         }
         script.observe(trial);
         match self {
@@ -69,8 +83,7 @@ impl Variation {
                 script.caller.keys += 1;
                 script.send_requests(&perform, &mut second)?;
                 script.observe(&mut second);
-                trial.other_states.push(second.state);
-                trial.extended_tables = Some(second.tables);
+                trial.add_repetition(second);
             }
             Variation::Replicas => {
                 script.caller.wait(script.wait);
@@ -84,6 +97,7 @@ impl Variation {
     fn perform(&self, caller: &mut ScriptCaller<'_>, calls: &[Call]) -> Performance {
         match (self, calls) {
             (Variation::Later, _) => caller.wait(PAUSE),
+            (Variation::Delayed(delays), _) => return delays.perform(caller, calls),
             (Variation::Idle, _) => {
                 caller.system.watch(Watch { follows: true, ..Watch::default() });
                 caller.wait(IDLE);
@@ -115,6 +129,58 @@ impl Variation {
             replies.push(caller.send(call));
         }
         Performance { replies, reached: None, steps: caller.system.take_steps() }
+    }
+}
+
+impl Delays {
+    /// Returns the delays of a trial. Each request gets one, since it may have waited for another.
+    pub(crate) fn of_trial(experiment: &Experiment, trial: &Trial) -> Delays {
+        let has_calls = trial
+            .steps
+            .iter()
+            .any(|step| !step.is_background && matches!(step.point, Some(Point::Call(_))));
+        let mut holds = Vec::new();
+        for (index, Request { client, .. }) in experiment.requests.iter().enumerate() {
+            let Some(arrival) = trial.steps.iter().find(|step| step.client == Some(*client)) else {
+                continue;
+            };
+            let is_lock = matches!(experiment.schedule, Schedule::Stall(_));
+            let point = match &experiment.schedule {
+                Schedule::Hold(Hold(point))
+                | Schedule::Stall(Stall(point))
+                | Schedule::Fault(Fault { at: point, disruption: Disruption::Delay, .. })
+                    if index == 0 =>
+                {
+                    point.clone()
+                }
+                _ if has_calls && !is_lock => Point::Call(0),
+                _ => Point::File { node: arrival.node.clone(), index: 0 },
+            };
+            holds.push(RequestHold { client: *client, point, is_lock });
+        }
+        // Whole seconds let experiments share their references.
+        let seconds = trial.extra_age.as_nanos().div_ceil(Span::secs(1).as_nanos());
+        Delays { holds, reads: Span::secs(seconds) }
+    }
+
+    fn perform(&self, caller: &mut ScriptCaller<'_>, calls: &[Call]) -> Performance {
+        let (mut replies, mut steps) = (Vec::new(), caller.system.take_steps());
+        for call in calls {
+            let hold = self.holds.iter().find(|hold| hold.client == call.client);
+            let watch = Watch {
+                point: hold.map(|hold| hold.point.clone()),
+                has_locks: hold.is_some_and(|hold| hold.is_lock),
+                holds: true,
+                ..Watch::default()
+            };
+            if caller.send_until(call, watch).is_some() {
+                caller.wait(HOLD);
+                caller.system.apply(Action::Release);
+            }
+            replies.push(caller.finish(call.client));
+            steps.extend(caller.system.take_steps());
+        }
+        Performance { replies, reached: None, steps }
     }
 }
 

@@ -6,8 +6,8 @@ use super::system::{System, Watch};
 use super::waits::{LONG_WAIT, probe_hang};
 use super::watching::{Performance, count_calls, follow_time};
 use crate::data::{
-    ACCEPTED, Call, CallRecord, Experiment, Extension, Group, Key, Later, Reply, Request, Schedule,
-    State, TOO_MANY_REQUESTS, Trial, find_swappable, is_read, list_targets,
+    ACCEPTED, Call, CallRecord, Class, Experiment, Extension, Group, Key, Later, Reply, Request,
+    Schedule, State, TOO_MANY_REQUESTS, Trial, Variation, find_swappable, is_read, list_targets,
 };
 use squall_engine::units::Span;
 
@@ -34,6 +34,27 @@ impl ScriptCaller<'_> {
     pub(crate) fn recover(&mut self) {
         self.wait_while(START_MAX, &|system| system.is_starting());
         self.retries = RETRIES;
+    }
+}
+
+/// Removes the reads that have stayed rate-limited, and returns their number.
+fn remove_limited(state: &mut State) -> usize {
+    let count = state.len();
+    state.retain(|_, read| read.status != TOO_MANY_REQUESTS);
+    count - state.len()
+}
+
+/// Marks each error in a body that follows a deletion, or whose resource can no longer be read.
+fn mark_gone(trial: &mut Trial) {
+    let is_gone =
+        trial.replies.values().any(|reply| reply.is_success() && reply.method == "DELETE")
+            || trial.addressed.iter().any(|label| {
+                let mut reads =
+                    trial.state.iter().filter(|(key, _)| key.resource == *label).peekable();
+                reads.peek().is_some() && reads.all(|(_, read)| read.class == Class::Rejected)
+            });
+    for reply in trial.replies.values_mut() {
+        reply.is_gone = is_gone && reply.error_in_body.is_some();
     }
 }
 
@@ -78,6 +99,7 @@ impl Script<'_, '_> {
             self.caller.wait(follow_time(self.caller.config));
         }
         self.caller.retries = 0;
+        trial.sent_at = self.caller.system.now();
         let Performance { replies, reached, steps } = perform(self.caller, &calls);
         if self.experiment.has_fault {
             count_calls(&steps, &mut trial.calls);
@@ -236,7 +258,8 @@ impl Script<'_, '_> {
     /// Returns true if a comparison needs the rows of this run.
     fn reads_rows(&self) -> bool {
         let Experiment { schedule, requests, has_fault, .. } = self.experiment;
-        *schedule != Schedule::Survey && (*has_fault || !requests.is_empty())
+        !matches!(schedule, Schedule::Survey | Schedule::Reference(Variation::Aged(_)))
+            && (*has_fault || !requests.is_empty())
     }
 
     /// Waits, and then reads the rows and sends the reads.
@@ -253,11 +276,34 @@ impl Script<'_, '_> {
         if self.experiment.has_fault {
             count_calls(&self.caller.system.take_steps(), &mut trial.calls);
         }
-        // Reads can change rows, such as the time of a token's last use.
+        self.read_rows(trial);
+        trial.limited_reads = self.read_and_finish(&mut trial.state);
+        mark_gone(trial);
+        let mut planned = self.wait;
+        // After a fault, the early read has already waited for a recovery.
+        let covered = if self.experiment.has_fault { self.recovers_within } else { Span::ZERO };
+        if let Some(time) = self.experiment.settling_time.filter(|time| *time > covered) {
+            self.caller.wait(time);
+            planned += time;
+            trial.late = Some(self.read_late().into());
+        }
+        trial.extra_age = self.caller.system.now().since(trial.sent_at).saturating_sub(planned);
+        trial.panics = self.caller.system.list_panics();
+    }
+
+    /// Call this before the reads, which can change rows, such as the time of a token's last use.
+    fn read_rows(&mut self, trial: &mut Trial) {
         if self.reads_rows() {
             trial.tables = self.caller.system.read_tables(None).into();
         }
-        trial.limited_reads = self.read_and_finish(&mut trial.state);
+    }
+
+    fn read_late(&mut self) -> Trial {
+        let mut late = Trial::default();
+        self.read_rows(&mut late);
+        self.read(&mut late.state, false);
+        late.limited_reads = remove_limited(&mut late.state);
+        late
     }
 
     /// Sends the reads. If there is a `compare.finally`, sends that, and then the reads again.
@@ -280,9 +326,7 @@ impl Script<'_, '_> {
             self.caller.wait(self.wait);
             self.read(state, true);
         }
-        let count = state.len();
-        state.retain(|_, read| read.status != TOO_MANY_REQUESTS);
-        count - state.len()
+        remove_limited(state)
     }
 
     pub(crate) fn read(&mut self, state: &mut State, is_final: bool) {

@@ -1,6 +1,6 @@
 //! The interface between this crate and the running programs.
 
-use crate::data::{Call, CallRecord, GoServer, Point, Reply, Step, Tables};
+use crate::data::{Call, CallRecord, GoServer, Panic, Point, Reply, Step, Tables};
 use serde_json::Value;
 use squall_config::programs::Argument;
 use squall_engine::ids::Time;
@@ -32,6 +32,8 @@ pub trait System: Client {
     fn replicas(&self, kind: &str) -> Vec<(usize, String)>;
     fn is_starting(&self) -> bool;
     fn find_go_server(&self, kind: &str) -> Option<GoServer>;
+    /// Returns the panics since the boot.
+    fn list_panics(&self) -> Vec<Panic>;
 
     /// Starts to record the steps of the requests that follow.
     fn watch(&mut self, watch: Watch);

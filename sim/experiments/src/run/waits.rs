@@ -6,6 +6,8 @@ use crate::data::{Call, Class, Delay, Hang, Reply};
 use squall_engine::units::Span;
 
 pub(crate) const LONG_WAIT: Span = Span::secs(2 * 60 * 60);
+/// How long after the early read a result is watched.
+pub(crate) const WATCH_LIMIT: Span = Span::secs(5 * 60);
 /// The seconds after which a wait is interrupted to look for a recovery.
 const CHECKPOINTS: [u64; 10] = [15, 30, 60, 120, 300, 600, 1_200, 2_400, 3_900, 7_200];
 /// Bounds a wait, so that programs which are never idle do not use up the search's time.
@@ -54,7 +56,10 @@ impl Script<'_, '_> {
         self.caller.retries = 0;
         let mut reply = attempt(self);
         for retry in 0..ERROR_RETRIES {
-            if !(reply.status >= 500 || reply.is_unanswered() && retry == 0) {
+            if !(reply.status >= 500
+                || reply.error_in_body.is_some()
+                || reply.is_unanswered() && retry == 0)
+            {
                 break;
             }
             self.caller.wait(PAUSE);

@@ -89,14 +89,14 @@ impl Search {
             "" => experiment.name(),
             operations => operations.to_string(),
         };
-        self.summary.add(&name, comparison, violation.is_some());
+        self.summary.add(&name, comparison, &result.fields, violation.is_some());
         self.history.add(identity, has_failed);
         self.history.findings.retain(|_, finding| finding.identity() != identity);
         if !has_failed {
             return;
         }
-        let field = comparison.differences.first().map(|[field, ..]| field);
-        let group = json!([violation, comparison.warning, field, name]);
+
+        let group = json!([violation, comparison.warning, result.fields, name]);
         self.history
             .findings
             .entry(format!("{:016x}", hash(&group.to_string())))

@@ -77,7 +77,13 @@ impl Counts {
 
 impl Summary {
     /// Adds the notes of an experiment with the given operations.
-    pub(crate) fn add(&mut self, operations: &str, comparison: &Comparison, has_failed: bool) {
+    pub(crate) fn add(
+        &mut self,
+        operations: &str,
+        comparison: &Comparison,
+        fields: &[String],
+        has_failed: bool,
+    ) {
         let add_note = |notes: &mut Notes, note: &String| {
             notes.entry(note.clone()).or_default().insert(operations.to_string());
         };
@@ -89,7 +95,7 @@ impl Summary {
         for excuse in &comparison.excused {
             add_note(&mut self.excused, excuse);
         }
-        if let Some([field, ..]) = comparison.differences.first() {
+        for field in fields {
             add_note(if has_failed { &mut self.failed } else { &mut self.warned }, field);
         }
     }
@@ -143,6 +149,8 @@ pub struct CoveredOperation {
     pub fails_alone: bool,
     /// Whether some read shows the operation's effect.
     pub is_read_back: bool,
+    /// Whether the operation is a write that succeeds, but changes no read and no SQL table.
+    pub is_untested: bool,
     pub experiments: BTreeMap<String, Count>,
 }
 
@@ -162,10 +170,13 @@ impl Covered {
     ) {
         let works = (!has_open_surveys).then_some(false);
         let mut operation = CoveredOperation { writes, works, ..CoveredOperation::default() };
+        let mut has_effect = false;
         for survey in surveys.filter(|survey| survey.class == Class::Succeeded) {
+            has_effect |= survey.has_effect();
             operation.works = Some(true);
             operation.is_read_back |= !survey.changed.is_empty();
         }
+        operation.is_untested = writes && operation.works == Some(true) && !has_effect;
         self.operations.insert(name.to_string(), operation);
     }
 
@@ -197,6 +208,8 @@ impl Covered {
             operation.works = operation.works.max(more.works);
             operation.fails_alone |= more.fails_alone;
             operation.is_read_back |= more.is_read_back;
+            operation.is_untested =
+                (operation.is_untested || more.is_untested) && !operation.is_read_back;
             merge_counts(&mut operation.experiments, &more.experiments);
         }
         self.earlier = self.earlier.saturating_add(other.earlier);

@@ -253,6 +253,10 @@ impl System for Memory<'_> {
         None
     }
 
+    fn list_panics(&self) -> Vec<crate::Panic> {
+        self.data.panics.clone()
+    }
+
     fn has_given_up(&self) -> bool {
         false
     }

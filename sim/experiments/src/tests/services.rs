@@ -17,6 +17,7 @@ pub(super) struct Data {
     pub(super) last_kill: Option<Time>,
     /// Setting this fails the run, as a panic of a program does.
     pub(super) has_crashed: bool,
+    pub(super) panics: Vec<crate::Panic>,
     /// The only data that appears as rows.
     pub(super) tables: BTreeMap<&'static str, Vec<Value>>,
 }
@@ -26,7 +27,16 @@ impl Data {
         let (rows, memory) = Default::default();
         let names = ["lists", "notes"].into_iter().filter(|_| has_sql);
         let tables = names.map(|name| (name, Vec::new())).collect();
-        Data { now: Time::ZERO, seed, rows, memory, last_kill: None, has_crashed: false, tables }
+        Data {
+            now: Time::ZERO,
+            seed,
+            rows,
+            memory,
+            last_kill: None,
+            has_crashed: false,
+            panics: Vec::new(),
+            tables,
+        }
     }
 
     pub(super) fn table(&mut self, name: &str) -> &mut Vec<Value> {

@@ -3,6 +3,7 @@
 pub(crate) mod address;
 mod cache_size;
 mod invalid_setting;
+pub(crate) mod memory;
 mod recovery_limit;
 mod rules;
 pub(crate) mod text;

@@ -13,7 +13,7 @@ use crate::wire::ParseError;
 use crate::workloads::declared::{Codec, Hop, Invocation, SessionState, example_value};
 use serde_json::Value;
 use squall::prelude::{Span, Time};
-use squall_experiments::derive::Services;
+use squall_experiments::derive::{STATUS_OF_ERROR_IN_BODY, Services};
 use squall_experiments::{Call, Class, Client, NO_SESSION, Reply};
 use squall_tracer::ipc::{ClientAction, ClientEvent, Input};
 use std::cell::Cell;
@@ -43,6 +43,8 @@ pub(crate) struct Booted<'a> {
     /// How many values have been drawn. Each one is unique.
     draws: Cell<u64>,
     latest_reply: Reply,
+    /// The latest call that was sent before any failure, apart from the logins.
+    latest_call: Option<Call>,
 }
 
 impl<'a> Booted<'a> {
@@ -55,7 +57,13 @@ impl<'a> Booted<'a> {
             login_steps: VecDeque::new(),
             draws: Cell::new(0),
             latest_reply: Reply::default(),
+            latest_call: None,
         }
+    }
+
+    fn describe_crash(&self) -> Option<String> {
+        let excess = self.epilogue.run.memory_excess.get().map(ToString::to_string);
+        excess.or_else(|| self.epilogue.programs.values().find_map(|program| program.crash.clone()))
     }
 
     /// Sends `bytes` on a new connection. Returns the response, also as the bytes of HTTP/1.
@@ -134,7 +142,10 @@ impl<'a> Booted<'a> {
 
     fn to_reply(&self, call: &Call, response: &Response) -> Reply {
         let declaration = call.declaration(self.config);
-        let class = match response.status {
+        let error_in_body = self.codec.find_error_in_body(response);
+        let status =
+            if error_in_body.is_some() { STATUS_OF_ERROR_IN_BODY } else { response.status };
+        let class = match status {
             _ if self.codec.accepts(declaration, response) => Class::Succeeded,
             status if self.codec.is_rejected_form(declaration, status) => Class::Rejected,
             300..500 => Class::Rejected,
@@ -151,7 +162,7 @@ impl<'a> Booted<'a> {
         };
         Reply {
             class,
-            status: response.status,
+            status,
             body: body.unwrap_or_default(),
             location: response.location_id(),
             etag: response.etag(),
@@ -177,6 +188,9 @@ impl Client for Booted<'_> {
 
     /// Returns only when the call has ended.
     fn send(&mut self, call: &Call) {
+        if !call.is_login_step && self.failure().is_none() {
+            self.latest_call = Some(call.clone());
+        }
         let reply = self.request(call).unwrap_or_else(|problem| match problem {
             Problem::Refused => {
                 let summary = "connection refused".to_string();
@@ -246,6 +260,11 @@ impl Services for Booted<'_> {
     }
 
     fn failure(&self) -> Option<String> {
-        self.epilogue.failure.as_ref().map(|late| late.failure.sentence.replace('\n', " "))
+        let other = || Some(self.epilogue.failure.as_ref()?.failure.sentence.clone());
+        self.describe_crash().or_else(other).map(|sentence| sentence.replace('\n', " "))
+    }
+
+    fn last_call_before_crash(&self) -> Option<&Call> {
+        self.describe_crash().and(self.latest_call.as_ref())
     }
 }

@@ -54,6 +54,14 @@ pub(crate) fn judge(
     run: Runner<'_>,
 ) -> Result<ExperimentResult, PlanError> {
     let is_experiment = ProgramPlan(plan).has(PlanKey::Experiment);
+    if let Ending::Violated(violation) = &mut outcome.ending
+        && outcome.reproducible
+        && Experiment::of_plan(plan).is_some_and(|experiment| experiment.repeats_crash())
+    {
+        violation.sentence.extend(
+            squall_experiments::describe_requests(plan, None).map(|text| format!("\n{text}")),
+        );
+    }
     if outcome.ending != Ending::Passed
         || !is_experiment && plan.config["compare"]["replicas"].is_null()
     {

@@ -45,7 +45,7 @@ impl DeclaredWorkload {
         let class = match (&record.result, record.status) {
             (Some(_), _) => Class::Succeeded,
             (None, 300..500) => Class::Rejected,
-            (None, _) if self.is_rejected_form(record) => Class::Rejected,
+            (None, _) if self.is_rejected_2xx(record) => Class::Rejected,
             (None, 0) if record.has_failed && record.was_sent => Class::Rejected,
             (None, _) => Class::Unknown,
         };
@@ -67,6 +67,7 @@ impl DeclaredWorkload {
             args,
             event,
             etag: record.etag.clone(),
+            error_in_body: record.error_in_body.clone(),
             retry_after: record.retry_after,
             ..Reply::default()
         }
@@ -217,6 +218,10 @@ impl System for Scripted<'_> {
                 self.apply(Action::Release);
                 let until = self.now() + DOWNTIME;
                 while self.step(until) {}
+                let experiment = self.run.task.as_ref().and_then(|task| task.experiment.as_ref());
+                if experiment.is_some_and(experiments::Experiment::closes_dead_sessions) {
+                    self.cx.close_client_sessions(node);
+                }
                 self.cx.restart(node);
             }
             Action::Pause(name) => self.cx.pause(find(name)),
@@ -232,6 +237,10 @@ impl System for Scripted<'_> {
     fn find_go_server(&self, kind: &str) -> Option<GoServer> {
         let node = initial_nodes_of(kind, &self.run.roster).next()?;
         Some(GoServer { has_race_detector: self.run.machine(node).go_server? })
+    }
+
+    fn list_panics(&self) -> Vec<experiments::Panic> {
+        self.run.health().list_panics(&self.run.roster)
     }
 
     fn take_steps(&mut self) -> Vec<Step> {

@@ -2,10 +2,13 @@
 //! crashes, exits before any fault, and processes that may have been the server.
 
 use super::{MAX_WARNINGS, Moment, Timeline};
+use crate::config::kind_of;
+use crate::process::normalize;
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::{EndedProcess, ProtocolWarning};
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
+use squall_experiments::Panic;
 use squall_tracer::ipc::{ExitStatus, JobId};
 
 /// A program exit that the restart policy allows, or a failure of one of the program's processes.
@@ -85,6 +88,22 @@ impl Exits {
             list.push(EndedProcess { node: roster.name(node), command, status, count, last_at });
         }
         list
+    }
+
+    /// Lists the exits that a crash signal or a crash report explains, with their times.
+    pub(super) fn list_crashes(&self, roster: &Roster) -> impl Iterator<Item = (Time, Panic)> {
+        let crashes =
+            self.unexpected.iter().filter(|(_, exit)| !exit.is_excusable || exit.quote.is_some());
+        crashes.map(|(moment, UnexpectedExit { node, text, quote, .. })| {
+            let cause = format!(
+                "{}: {}",
+                kind_of(*node, roster),
+                normalize(quote.as_ref().unwrap_or(text))
+            );
+            let mut sentence = format!("{} {text}", roster.name(*node));
+            sentence.extend(quote.iter().map(|quote| format!("; it printed: {quote}")));
+            (moment.at, Panic { cause, sentence, waiver: Waiver::UnexpectedExit })
+        })
     }
 
     /// Returns one warning per node with unexplained exits, up to `MAX_WARNINGS`.

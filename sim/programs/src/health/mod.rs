@@ -103,6 +103,14 @@ impl Health {
         health
     }
 
+    /// Lists the panics and the crashes that the nodes have survived, in the order of their times.
+    pub(crate) fn list_panics(&self, roster: &Roster) -> Vec<squall_experiments::Panic> {
+        let mut all =
+            Vec::from_iter(self.panics.list(roster).chain(self.exits.list_crashes(roster)));
+        all.sort_by_key(|(time, _)| *time);
+        all.into_iter().map(|(_, panic)| panic).collect()
+    }
+
     fn warn_of_forced_stops(&self) -> impl Iterator<Item = ProtocolWarning> {
         let sentences = self.forced_stops.iter().take(MAX_WARNINGS).cloned();
         sentences.map(|it| Moment::START.warning(Waiver::StopTimeout.name(), it, 1))

@@ -4,6 +4,7 @@ use super::tracebacks::TracebackReader;
 use super::{MAX_WARNINGS, Moment};
 use crate::assertions::log_patterns::{ANY_PANIC, LogPatterns};
 use crate::assertions::sanitizers;
+use crate::config::kind_of;
 use crate::preview;
 use crate::process::{GoTrace, normalize};
 use squall::engine::scenario::{Roster, Waiver};
@@ -166,6 +167,25 @@ impl Panics {
         }
     }
 
+    /// Lists the panics that are certain, with their times.
+    pub(super) fn list(
+        &self,
+        roster: &Roster,
+    ) -> impl Iterator<Item = (Time, squall_experiments::Panic)> {
+        let is_certain =
+            |panic: &&Panic| !matches!(panic.origin, Origin::MainThread { is_certain: false, .. });
+        self.seen.iter().filter(is_certain).map(|panic| {
+            let mut cause = format!("{}: {}", kind_of(panic.node, roster), normalize(&panic.quote));
+            let function = panic.go_trace.as_ref().and_then(|trace| trace.function.as_ref());
+            cause.extend(function.map(|function| format!(", in function {function}")));
+            let sentence = panic.describe(roster, "");
+            (
+                panic.moment.at,
+                squall_experiments::Panic { cause, sentence, waiver: Waiver::ThreadPanic },
+            )
+        })
+    }
+
     /// Returns one warning per distinct panic, up to `MAX_WARNINGS`.
     pub(super) fn warnings(&self, roster: &Roster) -> Vec<ProtocolWarning> {
         let keys: Vec<String> = self.seen.iter().map(|panic| normalize(&panic.quote)).collect();
@@ -202,7 +222,7 @@ impl Panic {
 /// Parses the first line of a panic or uncaught-exception report. Returns whether the message
 /// follows on a later line, or `None` if `line` does not start a report.
 fn parse_header(line: &str) -> Option<bool> {
-    const MARKERS: [&str; 7] = [
+    const MARKERS: [&str; 9] = [
         // Rust, including tokio tasks
         "panicked at ",
         // The JVM's default handler, and those of Cassandra and Kafka
@@ -210,6 +230,9 @@ fn parse_header(line: &str) -> Option<bool> {
         "Exception in thread Thread[",
         "Uncaught exception in thread ",
         GO_MARKER,
+        // The middleware of Gin and of Echo
+        " panic recovered:",
+        "[PANIC RECOVER] ",
         // Python's `_thread`
         "Exception ignored in thread started by",
         // Ruby
@@ -281,6 +304,10 @@ mod tests {
             (
                 "2025/01/01 00:00:01 http: panic serving 10.1.0.1:4: nil map\ngoroutine 7",
                 "http: panic serving 10.1.0.1:4: nil map",
+            ),
+            (
+                "[Recovery] now panic recovered:\nnil map\n/src/a.go:3 (0x1)",
+                "[Recovery] now panic recovered: nil map",
             ),
         ] {
             assert_eq!(quotes(output), [expected]);

@@ -65,6 +65,7 @@ pub(crate) struct Findings {
     pub(crate) rollout: crate::rollout::Traffic,
     pub(crate) trial: Option<squall_experiments::Trial>,
     pub(crate) read_back_end: Time,
+    pub(crate) memory_excess: Option<crate::base::memory::MemoryExcess>,
     pub(crate) annex: super::PendingAnnex,
     /// The JSON pointers that matched no successful response, each with its error message.
     pub(crate) unmatched_pointers: Vec<(String, String)>,

@@ -14,6 +14,7 @@ use crate::assertions::Assertions;
 use crate::assertions::log_patterns::LogPatterns;
 use crate::base::Rules;
 use crate::base::address::Addresses;
+use crate::base::memory::MemoryExcess;
 use crate::client;
 use crate::config::{Config, Start, kind_of};
 use crate::experiments::{DatabaseTap, Databases, Interceptor};
@@ -114,6 +115,8 @@ pub(crate) struct Run {
     error: OnceCell<PlanError>,
     /// Describes the loop that hit the tracer's step limit. If this is set, so is `error`.
     pub(crate) step_limit: OnceCell<String>,
+    /// Set if a node has ended the run by exceeding its memory limit.
+    pub(crate) memory_excess: OnceCell<MemoryExcess>,
     pub(super) handles: RunHandles,
     hang_info: Arc<HangInfo>,
     handle: TracerHandle,
@@ -205,6 +208,7 @@ impl Run {
             warnings: RefCell::default(),
             error: OnceCell::new(),
             step_limit: OnceCell::new(),
+            memory_excess: OnceCell::new(),
             handles: handles.clone(),
             hang_info: Arc::new(HangInfo::new(&roster)),
             _cleanup: defer_termination(&settings, handle.clone()),
@@ -410,6 +414,19 @@ impl Run {
             Error::StepLimit { stack, .. } => {
                 let stack = super::dumps::summarize_stack(stack);
                 self.abort(self.step_limit.get_or_init(|| format!("{name}: {error}, in {stack}")));
+            }
+            Error::Memory(limit) => {
+                self.abort(&format!("{name}: {error}"));
+                let kind = crate::config::kind_of(node, &self.roster).to_string();
+                let declared = self.cluster().declared.clone();
+                let requests =
+                    declared.map(|declared| declared.list_open_requests()).unwrap_or_default();
+                self.memory_excess.get_or_init(|| MemoryExcess {
+                    node: name,
+                    kind,
+                    limit: *limit,
+                    requests,
+                });
             }
             _ => self.abort(&format!("{name}: {error}")),
         }

@@ -11,9 +11,11 @@ use crate::health::UnexpectedExit;
 use crate::host::Run;
 use crate::preview;
 use squall::prelude::{NodeId, PropertyFailure, Span};
-use squall_tracer::ipc::{Input, JobId, Response, Stream};
+use squall_tracer::ipc::{ExitStatus, Input, JobId, Response, Stream};
 use std::collections::BTreeMap;
 
+/// From this status on, a shell or a JVM reports a signal, which may be a request to stop.
+const FIRST_SIGNAL_STATUS: u8 = 128;
 const WHEN: &str =
     "while squall probed the ports after the run, by opening and closing connections";
 
@@ -22,6 +24,8 @@ pub(crate) struct Survivor {
     node: NodeId,
     supervisor: Supervisor,
     log: Log,
+    /// Describes the first crash of the program, even if it was restarted.
+    pub(crate) crash: Option<String>,
 }
 
 impl Process {
@@ -34,7 +38,7 @@ impl Process {
         {
             let empty = Supervisor::new(self.id, Program::default());
             let supervisor = std::mem::replace(&mut self.supervisor, empty);
-            let survivor = Survivor { node: self.id, supervisor, log: Log::default() };
+            let survivor = Survivor { node: self.id, supervisor, log: Log::default(), crash: None };
             self.run.survivors.borrow_mut().insert(self.id, survivor);
         }
     }
@@ -86,6 +90,13 @@ impl Survivor {
         self.supervisor.observe(run, now, response, &lines);
         let (node, kind) = (self.node, kind_of(self.node, &run.roster));
         for event in std::mem::take(&mut self.supervisor.events) {
+            if let Event::Exited { exit, .. } | Event::AllowedExit { exit, .. } = &event
+                && (exit.is_crash()
+                    || matches!(exit.status, ExitStatus::Code(1..FIRST_SIGNAL_STATUS)))
+            {
+                let (name, output) = (run.roster.name(node), self.log.describe_output(monotonic));
+                self.crash.get_or_insert(format!("{name} {}; {output}", exit.text));
+            }
             let (reason, problem, cause) = match event {
                 Event::Failed(failure) => (failure.reason, failure.problem, kind.to_string()),
                 Event::Exited { exit, .. } => {

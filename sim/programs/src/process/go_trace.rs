@@ -10,7 +10,7 @@ const STANDARD_PACKAGES: &str = "archive bufio bytes cmp compress container cont
 #[derive(Debug, Default)]
 pub(crate) struct GoTrace {
     goroutines: usize,
-    pub(super) function: Option<String>,
+    pub(crate) function: Option<String>,
     /// The function on the previous line, if it is not in the standard library.
     pending: Option<String>,
     /// The innermost lines outside the standard library, and outside the modules of others.

@@ -39,7 +39,14 @@ struct StoredTrial {
 #[serde(rename_all = "snake_case")]
 enum Stage {
     Unfinished(Box<Progress>),
-    Finished { config: Value, report: Vec<String>, described: Vec<String>, failing: Vec<String> },
+    Finished {
+        config: Value,
+        report: Vec<String>,
+        described: Vec<String>,
+        failing: Vec<String>,
+        #[serde(default)]
+        crashes: Vec<Value>,
+    },
 }
 
 /// Returns a hash of everything that the result of a trial depends on.
@@ -56,7 +63,7 @@ fn identify_inputs(
         ProgramPlan(&mut plan).remove(&[PlanKey::Host, PlanKey::FilesFrom]);
         plans.push(plan);
     }
-    let keys = ["api", "operations", "protos", "session"].map(|key| &table[key]);
+    let keys = ["api", "operations", "protos", "session", "success"].map(|key| &table[key]);
     let (wait, protos) = (&table["compare"]["wait"], codec.protos.to_inline());
     let inputs = json!([plans, keys, wait, protos, descriptions, env!("CARGO_PKG_VERSION")]);
     let mut hasher = FixedHasher::new();
@@ -91,6 +98,7 @@ fn to_derivation(
             report: derivation.report.clone(),
             described: derivation.described.clone(),
             failing: derivation.failing_writes.clone(),
+            crashes: derivation.crashes.clone(),
         }
     };
     derivation.state = json!(StoredTrial { inputs, account, stage });
@@ -128,7 +136,7 @@ pub(crate) fn derive(
     let mut stored =
         StoredTrial::deserialize(earlier).ok().filter(|stored| stored.inputs == inputs);
     let finished = stored.take_if(|stored| matches!(stored.stage, Stage::Finished { .. }));
-    if let Some(Stage::Finished { config, report, described, failing }) =
+    if let Some(Stage::Finished { config, report, described, failing, crashes }) =
         finished.map(|own| own.stage)
     {
         let mut derivation = Derivation::default();
@@ -136,6 +144,7 @@ pub(crate) fn derive(
         derivation.report = report;
         derivation.described = described;
         derivation.failing_writes = failing;
+        derivation.crashes = crashes;
         derivation.state = earlier.clone();
         return Ok(derivation);
     }
@@ -223,9 +232,11 @@ impl Setting<'_, '_> {
         config: &Config,
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Result<(), Stop>, ScenarioError> {
-        let codec = Codec::new(config, self.directory).map_err(|problem| self.error(problem))?;
+        let mut codec =
+            Codec::new(config, self.directory).map_err(|problem| self.error(problem))?;
         let mut reboots = 0;
         while reboots <= REBOOTS_MAX {
+            codec.success = trial.success_mark().cloned();
             let (working, before_boot) = (trial.count_working(), trial.progress().clone());
             let result = boot(&self.plan, self.options, &mut |epilogue| {
                 trial.run(&mut Booted::new(epilogue, config, &codec), on_progress)
@@ -260,8 +271,16 @@ pub(super) fn require_derived(document: &Document) -> Result<(), ScenarioError> 
 /// Returns a plan that only starts the programs and runs their setup, and the driver named `test`.
 fn plan_boot(document: &Document, test: &str) -> Result<Plan, ScenarioError> {
     let mut document = document.clone();
-    for key in ["api", "compare", "operations", "operations_from", "protos", "session", "workload"]
-    {
+    for key in [
+        "api",
+        "compare",
+        "operations",
+        "operations_from",
+        "protos",
+        "session",
+        "success",
+        "workload",
+    ] {
         document.set(&format!("config.{key}=''"))?;
         document = document.split_config_key(key).map_or(document.clone(), |it| it.1);
     }
@@ -313,5 +332,9 @@ fn boot<T>(
         )));
     }
     let result = work(Epilogue::new(&run, &outcome, outer.tracker.as_deref()));
+    // The trial treats a node that exceeds its memory limit as a crash.
+    if run.memory_excess.get().is_some() {
+        return Ok(result);
+    }
     run.error().map_or(Ok(result), Err)
 }

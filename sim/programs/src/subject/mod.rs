@@ -6,6 +6,7 @@ pub(crate) mod derivation;
 mod detectors;
 mod inspect;
 mod load_generators;
+mod memory;
 mod moving;
 mod outages;
 mod packing;
@@ -52,12 +53,13 @@ const STARTUP_EVENTS: u64 = 400;
 /// is simulated in Rust.
 const EVENT_COST: u64 = 25;
 /// The keys of `[config]` that apply to the whole run. A restart fault cannot override them.
-const RUN_KEYS: [&str; 15] = [
+const RUN_KEYS: [&str; 16] = [
     "rollout",
     "api",
     "compare",
     "protos",
     "session",
+    "success",
     "from_host",
     "needs",
     "slow",
@@ -180,6 +182,12 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         let (mut output, mut findings, assertions) =
             self.run_once(plan, options, Purpose::Verdict)?;
         let (outcome, trial) = (&mut output.report.outcome, findings.trial.take());
+        if let Some(excess) = &findings.memory_excess {
+            let mut afresh = inherit_options(&inherited);
+            afresh.handles.prefix_cache = None;
+            let run_afresh = |plan: &Plan| run_control::<P>(plan, &Rounds::default(), &afresh);
+            memory::judge(plan, excess, trial.as_ref(), outcome, &run_afresh)?;
+        }
         let run = |plan: &Plan, rounds: &Rounds| run_control::<P>(plan, rounds, &inherited);
         let controls = Controls::new(&inherited.handles, &run);
         let judged = outages::judge(plan, &mut findings, outcome, &controls).and_then(|()| {
@@ -320,14 +328,8 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
         if outcome.ending == Ending::Passed {
             run.check_commands_finished();
         }
-        if let Some(description) = run.step_limit.get() {
-            outcome.ending = Ending::OutOfSteps(description.clone());
-            outcome.cause = Some("busy loop".to_string());
-            return Ok((output, health::Findings::without_verdict(&run), run.assertions.clone()));
-        }
-        if let Some(error) = run.error() {
-            run.assertions.failed.absorb_error(error, outcome)?;
-            return Ok((output, health::Findings::without_verdict(&run), run.assertions.clone()));
+        if let Some(findings) = conclude_aborted(&run, &plan, purpose, outcome)? {
+            return Ok((output, findings, run.assertions.clone()));
         }
         run.assertions.update_outcome(&plan, outcome);
         health::check_remaining_panics(&run);
@@ -351,9 +353,8 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
         let mut findings =
             health::update_outcome(&run, &plan, &programs, tracker.as_deref(), outcome);
         findings.trial = run.trial.take();
-        if let Some(error) = run.error() {
-            run.assertions.failed.absorb_error(error, outcome)?;
-            return Ok((output, health::Findings::without_verdict(&run), run.assertions.clone()));
+        if let Some(findings) = conclude_aborted(&run, &plan, purpose, outcome)? {
+            return Ok((output, findings, run.assertions.clone()));
         }
         run.unmet_needs.borrow().update_outcome(&run.roster, outcome);
         outcome.oversights.extend(run.warnings());
@@ -367,6 +368,32 @@ impl<P: ProgramProtocol> ProgramSubject<P> {
         output.core_notes = dumps::report_crash(&run, outcome);
         Ok((output, findings, run.assertions.clone()))
     }
+}
+
+/// Gives a run that a limit or an error has ended its outcome. Returns `None` for any other run.
+fn conclude_aborted(
+    run: &Run,
+    plan: &Plan,
+    purpose: Purpose<'_>,
+    outcome: &mut Outcome,
+) -> Result<Option<health::Findings>, PlanError> {
+    let Some(error) = run.error() else { return Ok(None) };
+    let mut findings = health::Findings::without_verdict(run);
+    if let Some(description) = run.step_limit.get() {
+        outcome.ending = Ending::OutOfSteps(description.clone());
+        outcome.cause = Some("busy loop".to_string());
+    } else if let Some(excess) = run.memory_excess.get()
+        && (memory::has_control(plan) || purpose != Purpose::Verdict)
+    {
+        outcome.ending = Ending::Undecided(excess.to_string());
+        outcome.reproducible = false;
+        findings.memory_excess = Some(excess.clone());
+        findings.trial = run.trial.take();
+        findings.trial.iter_mut().for_each(|trial| trial.is_interrupted = true);
+    } else {
+        run.assertions.failed.absorb_error(error, outcome)?;
+    }
+    Ok(Some(findings))
 }
 
 /// Returns the options for a further run that a run needs for its verdict.

@@ -96,6 +96,11 @@ fn judge_suspects(
     } else {
         findings
     };
+    if let Some(excess) = &control.memory_excess {
+        outcome.ending =
+            Ending::Undecided(format!("without faults, {excess}; raise `limits.memory`"));
+        return Ok(());
+    }
     for suspect in suspects {
         let mut comparison = control.judge(&suspect.topic);
         if comparison == Comparison::Confirmed && matches!(suspect.topic, Topic::Service(_)) {
@@ -129,7 +134,10 @@ fn judge_links(
         return Ok(());
     }
     if plan.checks.deny().contains(&Denial::Code(code)) {
-        return require_links(plan, links, outcome, controls);
+        require_links(plan, links, outcome, controls)?;
+        if outcome.ending != Ending::Passed {
+            return Ok(());
+        }
     }
     // A new version may use other routes than the one in the control.
     if crate::rollout::has_rollout(&plan.faults) {

@@ -172,7 +172,7 @@ fn stuck_links_warn_or_fail() {
 
     let slow = with("while sleep 0.5; do $S expect 200 get {ip.back1} exit 0 || sleep 7; done");
     slow.run("plain", 0, "stuck-links: ");
-    slow.run(DENY, 0, "passed");
+    slow.run(DENY, 1, "failed by a denied warning");
     with("while sleep 0.5; do $S get {ip.back1} exit 0; done").assert_passes("plain");
     with("exec $S get {ip.back1}").assert_passes("plain");
 

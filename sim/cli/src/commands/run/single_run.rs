@@ -356,7 +356,7 @@ fn print_verdict(
         console.eprint_line(&format!("squall: {warning}"));
     }
     match &story {
-        Some(story) if !story.same => {
+        Some(story) if !story.same && !Cause::is_excused(run.report.outcome.cause.as_deref()) => {
             console.flush()?;
             Cause::find(*subject, Some(&run.report.outcome)).report_divergence(console);
             Ok(Exit::Nondeterministic)

@@ -8,7 +8,9 @@ use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::PlanError;
-use squall_experiments::{ExperimentResult, Next, Search, Ticket, TimeLimit, record_failure};
+use squall_experiments::{
+    ExperimentResult, FindingKey, Next, Search, Ticket, TimeLimit, record_failure,
+};
 use squall_explore::FinishedRun;
 use squall_explore::sweep::{Finding, RunFeedback, Strategy, Task, Variant};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,20 +24,30 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 enum Work {
     Experiment(Box<Ticket>),
     Seed(u64),
+    /// A run of the crash with this index.
+    Crash(usize),
 }
 
 /// A difference that may be intended, with the plan that reproduces it.
 pub(super) struct Warning {
-    /// The warning's code, field and operations.
-    key: [String; 3],
+    key: FindingKey,
     pub(super) finding: Finding,
     pub(super) plan: Plan,
+}
+
+/// A crash of the API trial, which the first runs try to repeat.
+pub(super) struct Crash {
+    pub(super) sentence: String,
+    /// The plans that have yet to run.
+    pub(super) plans: Vec<Plan>,
+    pub(super) has_recurred: bool,
 }
 
 #[derive(Default)]
 pub(super) struct State {
     pub(super) search: Option<Search>,
     pub(super) seeds: Option<SeedQueue>,
+    pub(super) crashes: Vec<Crash>,
     pub(super) warnings: Vec<Warning>,
     /// The source lines of the warnings.
     pub(super) lines: Lines,
@@ -56,8 +68,13 @@ impl State {
         index.map(|index| self.results.remove(index).1).unwrap_or_default()
     }
 
+    fn next_crash(&self) -> Option<usize> {
+        self.crashes.iter().position(|crash| !crash.has_recurred && !crash.plans.is_empty())
+    }
+
     fn has_repetitions(&self) -> bool {
-        self.search.as_ref().is_some_and(Search::has_repetitions)
+        self.next_crash().is_some()
+            || self.search.as_ref().is_some_and(Search::has_repetitions)
             || self.seeds.as_ref().is_some_and(SeedQueue::has_repetitions)
     }
 
@@ -139,11 +156,9 @@ impl<'a> Dispatcher<'a> {
         // A run with a denied warning is stored too, and its plan must defer no confirmation.
         record_failure(&mut run.plan, &ExperimentResult::default());
         let Some(comparison) = outcome.stats.observations().comparison else { return Ok(()) };
-        if let Some((code, [field, ..])) =
-            comparison.warning.zip(comparison.differences.into_iter().next())
+        if let Some(key) = comparison.warning.and(result.finding.clone())
             && self.state().seeds.is_some()
         {
-            let key = [code, field, comparison.operations];
             if let Some(known) = self.state().warnings.iter_mut().find(|own| own.key == key) {
                 known.finding.runs += 1;
                 return Ok(());
@@ -171,6 +186,14 @@ impl Strategy for &Dispatcher<'_> {
         let is_experiment = state.search.is_some() && task.lane == 0;
         let limit = state.time_limit(now);
         let repetition = state.has_repetitions().then_some(task.number);
+        if let Some(index) = state.next_crash() {
+            if task.lane != 0 {
+                return Ok(None);
+            }
+            state.repeating.extend(repetition);
+            state.running.insert(task.number, (Work::Crash(index), now));
+            return Ok(state.crashes[index].plans.pop());
+        }
         match (state.peek(now), &mut state.search, &mut state.seeds) {
             (Next::Seed, _, Some(seeds)) if !is_experiment => {
                 let seed = seeds.start_next();
@@ -216,6 +239,9 @@ impl Strategy for &Dispatcher<'_> {
                 if let Some(search) = search {
                     search.record_seed(elapsed);
                 }
+            }
+            (Work::Crash(index), ..) => {
+                state.crashes[index].has_recurred |= run.report.outcome.ending != Ending::Passed;
             }
             _ => unreachable!("work comes from the search or from the seeds"),
         }

@@ -260,7 +260,8 @@ fn write_trace(
     let run = executor.write_trace(plan, &path, None)?;
     same_lines::record(lines, group, &run.report.outcome);
     let reproduced = run.signature().as_deref() == Some(group_signature(&group.signature))
-        && run.report.outcome.events == group.events;
+        && run.report.outcome.events == group.events
+        || Cause::is_excused(group.cause.as_deref());
     Ok((!reproduced).then(|| Cause::find(subject, Some(&run.report.outcome))))
 }
 

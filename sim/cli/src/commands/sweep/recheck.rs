@@ -122,7 +122,7 @@ impl<'a> RecheckResults<'a> {
                 format_count(events, "event"),
             ));
         }
-        if changes.is_empty() {
+        if changes.is_empty() || Cause::is_excused(group.cause.as_deref()) {
             return Ok(());
         }
         if executor.first_difference(run)?.is_some() {

@@ -22,6 +22,11 @@ pub(crate) struct Cause {
 }
 
 impl Cause {
+    /// Returns true if a run with this cause need not repeat its events.
+    pub(crate) fn is_excused(cause: Option<&str>) -> bool {
+        cause.is_some_and(|cause| cause.starts_with(squall_config::programs::MEMORY_CAUSE))
+    }
+
     /// `outcome` is that of either run, if it is available.
     pub(crate) fn find(subject: &dyn Subject, outcome: Option<&Outcome>) -> Cause {
         if !subject.capabilities().external_processes {

@@ -70,6 +70,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> ScriptContext<OperationOf<P>>
         (self.observe)(self.sim);
     }
 
+    fn close_client_sessions(&mut self, node: NodeId) {
+        self.sim.close_client_sessions(node);
+        (self.observe)(self.sim);
+    }
+
     fn pause(&mut self, node: NodeId) {
         let cause = self.sim.core.last_event;
         System::pause(self.sim, node, cause);

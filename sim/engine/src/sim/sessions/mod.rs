@@ -455,6 +455,17 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.emit(Some(owner), kind, cause, (peer.raw(), session), text)
     }
 
+    /// Ends the clients' side of their sessions with a crashed node.
+    pub(super) fn close_client_sessions(&mut self, node: NodeId) {
+        for endpoint in self.sessions.endpoints_of(node) {
+            let peer = self.sessions.endpoints[endpoint as usize].peer_endpoint;
+            let state = &self.sessions.endpoints[peer as usize];
+            if state.owner.is_client() && state.session != 0 {
+                self.end_session(peer, self.core.last_event);
+            }
+        }
+    }
+
     /// Discards all sessions of a crashed node.
     pub(super) fn discard_sessions(&mut self, node: NodeId, reason: KillReason) {
         let keeps_orphans = self.keeps_orphans(reason);

@@ -165,7 +165,7 @@ fn plan_surveyed(planning: &Planning, earliest: Pass, surveyed: &Surveyed<'_>) -
         } else {
             planning.list_reads(&[surveyed])
         };
-        let experiment = planning.new_experiment(requests, Schedule::Survey, reads);
+        let experiment = planning.new_comparison(requests, Schedule::Survey, reads);
         Arc::new(Experiment { has_fault: true, settles, ..experiment })
     };
     let second = Request { client: 1, replica: 1, values: 1, ..request.clone() };

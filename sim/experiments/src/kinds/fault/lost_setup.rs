@@ -50,5 +50,7 @@ fn was_read(trial: &Trial, field: &str) -> bool {
     let operation = field.split('/').next().unwrap_or_default();
     let mut reads = trial.state.iter().filter(|(key, _)| key.operation == operation);
     trial.limited_reads == 0
-        && reads.all(|(_, read)| read.is_success() || MISSING.contains(&read.status))
+        && reads.all(|(_, read)| {
+            read.is_success() || read.error_in_body.is_some() || MISSING.contains(&read.status)
+        })
 }

@@ -6,7 +6,7 @@ pub(crate) mod lost_setup;
 pub(crate) mod rules;
 
 use super::Kind;
-use crate::compare::judge::{Allowed, Judge, Nearest};
+use crate::compare::judge::{Allowed, Errors, Judge, Nearest, Reading};
 use crate::data::{
     Call, Class, Disruption, Experiment, Fault, Order, Point, Reason, Reply, Schedule, Survey,
     Trial, Variation, Verdict, shorten,
@@ -111,7 +111,7 @@ impl Kind for Fault {
         {
             allowed.variation = Variation::Restarted(node.clone());
         }
-        allowed
+        Allowed { errors: Errors::AlsoInBody, ..allowed }
     }
 
     fn find_nearest(
@@ -120,6 +120,9 @@ impl Kind for Fault {
         allowed: &Allowed,
         trial: &Trial,
     ) -> Result<Option<Nearest>, PlanError> {
+        if judge.reading == Reading::Early {
+            judge.skip_work_in_progress()?;
+        }
         let nearest = judge.find_nearest(allowed, trial)?;
         if nearest.as_ref().is_none_or(|nearest| nearest.differences.is_empty()) {
             return Ok(nearest);

@@ -2,7 +2,7 @@
 
 use super::{background, lost_setup};
 use crate::compare::differences::{Change, Difference, compare};
-use crate::compare::judge::{Judge, Nearest};
+use crate::compare::judge::{Judge, Nearest, Reading};
 use crate::compare::resource::{self, Resource};
 use crate::data::{ACCEPTED, Disruption, Fault, Point, Reason, Trial, Variation, Verdict};
 use crate::explain::wording::describe_replies;
@@ -213,7 +213,8 @@ pub(super) fn classify(
     }
     let case = Case { fault, judge, trial, nearest };
     let Some((rule, differences)) = case.apply_rules()? else { return Ok(OTHER) };
-    let reason = if case.find_wrong_resource()?.is_some() { WRITE_LOST } else { rule };
+    let has_released_name = judge.reading != Reading::Late && case.find_wrong_resource()?.is_some();
+    let reason = if has_released_name { WRITE_LOST } else { rule };
     nearest.differences = differences;
     if rule == APPLIED_TWICE {
         nearest.remark = Some("Sending A twice has this result.".to_string());
@@ -252,7 +253,8 @@ pub(super) fn review(
         let sentence = context(later.describe_failure());
         return recovery::report_request(judge, 0, later, sentence, verdict);
     }
-    if !fault.repeats && trial.replies.values().all(|reply| reply.is_success()) {
+    let is_denied = verdict.failure.is_some() && judge.denies(Waiver::PartialEffect);
+    if !is_denied && !fault.repeats && trial.replies.values().all(|reply| reply.is_success()) {
         background::compare_calls(judge, trial, &nearest.reference, &context, verdict)?;
     }
     Ok(())

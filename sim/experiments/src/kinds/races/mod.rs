@@ -110,7 +110,7 @@ fn list_separate_runs(planning: &Planning, pair: &[Request], prefers_shapes: boo
     };
     let (requests, reads) =
         (vec![one.request.clone(), other.request.clone()], planning.list_reads(&[&one, &other]));
-    let forwards = planning.new_experiment(requests, Schedule::Simultaneous, reads);
+    let forwards = planning.new_comparison(requests, Schedule::Simultaneous, reads);
     let mut backwards = forwards.clone();
     backwards.requests.reverse();
     let bases = [forwards, backwards].map(Arc::new);

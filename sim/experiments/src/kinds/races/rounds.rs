@@ -4,7 +4,7 @@ use super::changes::{Changes, Tolerance};
 use super::interleavings::{Interleaving, list_interleavings};
 use super::observer::Observer;
 use super::simultaneous::Simultaneous;
-use crate::compare::judge::list_unexpected;
+use crate::compare::judge::{Errors, list_unexpected};
 use crate::data::{
     Class, Group, Hold, Order, Point, Reply, ScreenedPair, Step, Survey, Suspect, Tables, hash,
     name_operations, table_field,
@@ -32,6 +32,8 @@ enum Sending<'a> {
 struct Round {
     replies: BTreeMap<u32, Reply>,
     changes: Changes,
+    /// The causes of the round's panics.
+    panics: BTreeSet<String>,
     /// Whether the held request has reached its point.
     was_held: bool,
     /// The steps of the first request of a sequential round.
@@ -212,7 +214,7 @@ impl Rounds<'_, '_, '_> {
         };
         Suspect {
             key: interleaving.key(requests),
-            symptom: hash(&json!([name_operations(requests), fields]).to_string()),
+            symptom: hash(&json!([name_operations(requests), fields, round.panics]).to_string()),
             pattern: hash(&pattern.to_string()),
         }
     }
@@ -244,14 +246,15 @@ impl Rounds<'_, '_, '_> {
     }
 
     /// Returns the fields in which a round differs from the nearest reference that allows its
-    /// statuses, or `None` if no reference does.
+    /// statuses and its panics, or `None` if no reference does.
     fn list_differing_fields<'r>(&'r self, round: &'r Round) -> Option<BTreeSet<&'r String>> {
         let allows_statuses = |(order, reference): &&(Order, Round)| {
             round
                 .replies
                 .iter()
                 .all(|(client, reply)| order.contains(client) || !reply.is_success())
-                && list_unexpected(true, &round.replies, &reference.replies).is_empty()
+                && round.panics.len() <= reference.panics.len()
+                && list_unexpected(Errors::OfServer, &round.replies, &reference.replies).is_empty()
         };
         let references = self.references.iter().filter(allows_statuses);
         let differences = references.map(|(_, reference)| {
@@ -286,6 +289,7 @@ impl Rounds<'_, '_, '_> {
         let mut calls =
             self.script.prepare_group(self.pair).map_err(|reply| Stop::after(&reply))?;
         let caller = &mut *self.script.caller;
+        let earlier_panics = caller.system.list_panics().len();
         let Performance { replies, reached, steps } = match sending {
             Sending::InOrder(order) => {
                 calls = order.iter().map(|client| calls[*client as usize].clone()).collect();
@@ -316,6 +320,8 @@ impl Rounds<'_, '_, '_> {
         if !caller.system.can_continue() {
             return Err(Stop::Broken);
         }
-        Ok(Round { replies, changes, was_held: reached.is_some(), steps })
+        let panics = caller.system.list_panics().into_iter().skip(earlier_panics);
+        let panics = panics.map(|panic| panic.cause).collect();
+        Ok(Round { replies, changes, panics, was_held: reached.is_some(), steps })
     }
 }

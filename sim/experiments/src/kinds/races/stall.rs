@@ -84,7 +84,7 @@ fn plan_pair(planning: &Planning, pair: [&Surveyed<'_>; 2]) -> Vec<Work> {
         list_pairs(planning, [one, other]).into_iter().filter(|pair| pair[1].replica == 0)
     {
         let mut experiment =
-            planning.new_experiment(requests, Schedule::Simultaneous, planning.list_reads(&pair));
+            planning.new_comparison(requests, Schedule::Simultaneous, planning.list_reads(&pair));
         for _ in 0..if one == other { 1 } else { 2 } {
             work.push(plan_first_request(planning, Arc::new(experiment.clone())));
             experiment.requests.reverse();

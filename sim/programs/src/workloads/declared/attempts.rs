@@ -76,6 +76,8 @@ pub(crate) struct Record {
     pub(super) error: Option<String>,
     /// The status of the latest response, or 0.
     pub(crate) status: u16,
+    /// The field by which that response reports an error despite its 2xx.
+    pub(crate) error_in_body: Option<String>,
     /// How long the latest response has asked the client to wait.
     pub(crate) retry_after: Option<Span>,
 }
@@ -239,6 +241,7 @@ impl DeclaredWorkload {
             event: EventId::BEGINNING,
             error: None,
             status: 0,
+            error_in_body: None,
             retry_after: None,
         };
         record.error =
@@ -322,13 +325,14 @@ impl DeclaredWorkload {
         let journal = self.journal.borrow();
         let mut sent = journal.records.iter().filter(|it| it.call.name == name && it.attempts > 0);
         sent.any(|call| {
-            let is_rejected = (400..500).contains(&call.status) || self.is_rejected_form(call);
+            let is_rejected = (400..500).contains(&call.status) || self.is_rejected_2xx(call);
             call.result.is_none() && !is_rejected
         })
     }
 
-    pub(crate) fn is_rejected_form(&self, record: &Record) -> bool {
-        self.codec.is_rejected_form(&self.declarations[&record.call.name], record.status)
+    pub(crate) fn is_rejected_2xx(&self, record: &Record) -> bool {
+        record.error_in_body.is_some()
+            || self.codec.is_rejected_form(&self.declarations[&record.call.name], record.status)
     }
 
     /// Returns the 4xx statuses of a derived operation that may depend on the data, such as that of
@@ -340,7 +344,7 @@ impl DeclaredWorkload {
         let mut statuses = failed.map(|it| match it.status {
             404 if !it.targets.is_empty() => None,
             400 | 402..500 if is_derived => Some(it.status),
-            status if is_derived && self.is_rejected_form(it) => Some(status),
+            status if is_derived && self.is_rejected_2xx(it) => Some(status),
             _ => None,
         });
         (statuses.clone().flatten().collect(), statuses.next_back().flatten())

@@ -4,7 +4,9 @@ use super::body::escape_for;
 use super::call::Args;
 use super::sessions::SessionState;
 use crate::client::grpc;
-use crate::config::{Config, Declaration, Session, expand, percent_encode, plain_text};
+use crate::config::{
+    Config, Declaration, Session, SuccessMark, expand, percent_encode, plain_text,
+};
 use crate::wire::http1::{MAX_HOPS, Parser, Part, Redirect, encode_request};
 use serde_json::Value;
 use squall_config::api::{JSON, Protos};
@@ -90,6 +92,7 @@ fn remove_session_cookies(headers: &mut Vec<(String, String)>, session: &Session
 pub(crate) struct Codec {
     pub(crate) session: Option<Session>,
     pub(crate) protos: Protos,
+    pub(crate) success: Option<SuccessMark>,
     /// See [`crate::base::Rules::encodes_strictly`].
     pub(super) encodes_strictly: bool,
     /// See [`crate::base::Rules::has_browser_sessions`].
@@ -102,6 +105,7 @@ impl Codec {
     pub(crate) fn new(config: &Config, directory: &std::path::Path) -> Result<Codec, String> {
         Ok(Codec {
             session: config.session.clone(),
+            success: config.success.clone(),
             protos: Protos::load(&config.proto_entries(directory), directory)?,
             encodes_strictly: true,
             has_browser_sessions: true,

@@ -41,6 +41,19 @@ pub(super) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
     {
         return invalid(&["config", "session", key], problem);
     }
+    if let Some(mark) = &config.success {
+        if config.operations.values().all(|operation| operation.line().is_empty()) {
+            return invalid(
+                &["config", "success"],
+                "`success` needs `--api`, or operations with `http` or `grpc`".to_string(),
+            );
+        } else if let Some(field) = mark.find_invalid_field() {
+            return invalid(
+                &["config", "success", field],
+                "expected a number, a text, a boolean or a list of those".to_string(),
+            );
+        }
+    }
     if let Some((key, problem)) = config.find_compare_problem(&Roster::new(&scenario.cluster, &[]))
     {
         return invalid(&["config", "compare", key], problem);

@@ -21,13 +21,17 @@ impl DeclaredWorkload {
             response.encoded_location_id()
         };
         record.status = status;
+        record.error_in_body = self.codec.find_error_in_body(response);
+        let has_error = record.error_in_body.is_some();
         record.location = location.or(record.location.take());
         record.etag = response.etag();
         record.retry_after = response.retry_after();
         // A try of recovery waits for its resource, which may not have appeared yet.
         let may_appear = record.call.is_final() && !self.is_scripted.get();
         if (matches!(status, 404 | 410) && !may_appear
-            || declaration.line().starts_with("DELETE ") && declaration.accepts(status))
+            || declaration.line().starts_with("DELETE ")
+                && declaration.accepts(status)
+                && !has_error)
             && let Some(&target) = record.targets.first()
         {
             journal.records[target].is_gone = true;
@@ -35,14 +39,15 @@ impl DeclaredWorkload {
         if self.codec.session.is_none() {
             return true;
         }
-        if status == 401 {
+        // An error in a body may stand for a 401, which must not fail the checks of recovery.
+        if status == 401 || has_error && may_appear {
             self.log_out(session);
         }
         let captured = self.session(session).observe(declaration, response);
         if !declaration.capture.is_empty() || self.is_step(name) {
             self.record_login_values(session);
         }
-        if !declaration.capture.is_empty() && declaration.accepts(status) {
+        if !declaration.capture.is_empty() && declaration.accepts(status) && !has_error {
             self.match_captures(name, captured.as_ref().err(), &response.body);
         }
         captured.is_ok()
@@ -80,8 +85,9 @@ impl DeclaredWorkload {
         }
         let is_absent = declaration.absent.contains(&status);
         if !(is_absent || self.codec.accepts(declaration, response) && has_captures) {
-            let is_rejected =
-                declaration.derived && call.model.is_none() && (400..500).contains(&status);
+            let is_rejection =
+                (400..500).contains(&status) || self.codec.find_error_in_body(response).is_some();
+            let is_rejected = declaration.derived && call.model.is_none() && is_rejection;
             return if is_rejected || declaration.fails.contains(&status) {
                 Outcome::Refused
             } else {

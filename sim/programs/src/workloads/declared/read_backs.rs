@@ -339,8 +339,10 @@ impl DeclaredWorkload {
         fields: &[String],
     ) -> Option<(&'static str, String, String)> {
         let Some((read, result)) = read.and_then(|it| Some((it, it.result.as_ref()?))) else {
-            let is_missing = read
-                .is_some_and(|it| it.call.reads_back.is_some() && matches!(it.status, 404 | 410));
+            let is_missing = read.is_some_and(|it| {
+                it.call.reads_back.is_some()
+                    && (matches!(it.status, 404 | 410) || it.error_in_body.is_some())
+            });
             let error = read.and_then(|it| it.error.as_deref()).unwrap_or("no response");
             return Some((
                 if is_missing { "write-lost" } else { "unreadable" },

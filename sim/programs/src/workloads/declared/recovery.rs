@@ -165,7 +165,7 @@ impl DeclaredWorkload {
             schedule.backoff.reset();
         }
         let is_listed = self.declarations[&record.call.name].fails.contains(&record.status);
-        if record.status != 404
+        if record.status != 404 && record.error_in_body.is_none()
             || record.result.is_some()
             || is_listed
             || schedule.has_waited_in_vain
@@ -225,6 +225,7 @@ impl DeclaredWorkload {
         }
         if record.is_some_and(|it| {
             (400..500).contains(&it.status) && declaration.fails.contains(&it.status)
+                || it.error_in_body.is_some() && declaration.expects_errors()
         }) && entry.operation.class() == REFUSABLE_CLASS
         {
             return None;

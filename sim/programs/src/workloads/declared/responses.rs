@@ -82,6 +82,17 @@ impl Codec {
         };
         declaration.accepts(response.status)
             && !(self.reads_pages && is_graphql(declaration) && has_errors())
+            && self.find_error_in_body(response).is_none()
+    }
+
+    /// Returns the field by which a 2xx reports an error, with its value.
+    pub(crate) fn find_error_in_body(&self, response: &Response) -> Option<String> {
+        let mark = self.success.as_ref()?;
+        if !(200..300).contains(&response.status) {
+            return None;
+        }
+        let error = mark.find_error(&serde_json::from_slice(&response.body).ok()?)?;
+        Some(crate::preview::shorten(&error))
     }
 
     /// Returns true for a 2xx that the operation lists as a rejection, as a form's 200 may be.

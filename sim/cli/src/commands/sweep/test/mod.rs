@@ -13,7 +13,7 @@ mod verdict;
 pub(crate) use args::TestArgs;
 pub(super) use tried::SeedQueue;
 
-use super::experiments::{Dispatcher, Warning};
+use super::experiments::{Crash, Dispatcher, Warning};
 use super::host::SweepHost;
 use super::runner::{self, Runner, read_known_failures};
 use super::shrinking::ShrinkMode;
@@ -28,10 +28,11 @@ use crate::ops::test_result::{TestResult, WARNINGS_DIRECTORY, warning_file};
 use budget::{Budget, GRACE};
 use operations::Inventory;
 use recorder::Recorder;
+use serde::Deserialize;
 use squall_config::programs::Config;
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::Planner;
-use squall_experiments::{Search, Selection, Unconfirmed};
+use squall_experiments::{Search, Selection, TrialCrash, Unconfirmed, plan_crash};
 use squall_explore::files;
 use squall_explore::sweep::{Finding, KnownFailures, OutputDir, Shard, Variant};
 use squall_explore::{RunVerdict, Tally};
@@ -90,7 +91,7 @@ pub(crate) fn test(
         test.initial.allowed.extend(checks.allows(code).then(|| code.to_string()));
         test.initial.denied.extend(checks.denies(code).then(|| code.to_string()));
     }
-    if test.result_without_runs().has_only_failing_writes() {
+    if test.result_without_runs().has_only_failing_writes() && test.list_crashes().is_empty() {
         return test.end_early(&Runner::open(catalogue, &options, &settings, console)?, console);
     }
 
@@ -151,10 +152,27 @@ impl Test {
                  operation no longer works or a node is missing"
             ));
         }
+        let plan = planners[0].plan(0)?;
+        let to_crash = |crash: TrialCrash| Crash {
+            plans: plan_crash(&crash, &plan),
+            sentence: crash.sentence,
+            has_recurred: false,
+        };
         let to_variant =
             |planner| Variant { called: self.scenario.clone(), cell: Vec::new(), planner };
         let variants = planners.into_iter().map(to_variant).collect();
-        Ok((variants, Dispatcher::new(search, Some(seeds), time_limit, console.clock)))
+        let dispatcher = Dispatcher::new(search, Some(seeds), time_limit, console.clock);
+        dispatcher.state().crashes = self.list_crashes().into_iter().map(to_crash).collect();
+        Ok((variants, dispatcher))
+    }
+
+    fn list_crashes(&self) -> Vec<TrialCrash> {
+        self.inventory
+            .derivation
+            .crashes
+            .iter()
+            .filter_map(|crash| TrialCrash::deserialize(crash).ok())
+            .collect()
     }
 
     fn run(
@@ -202,6 +220,8 @@ impl Test {
     fn result_without_runs(&self) -> TestResult {
         let mut result = self.initial.clone();
         self.inventory.complete(&mut result.coverage, &Tally::default());
+        result.unrepeated_crashes =
+            self.list_crashes().into_iter().map(|crash| crash.sentence).collect();
         result
     }
 
@@ -244,6 +264,8 @@ impl Test {
             }
         }
         result.lines.clone_from(&state.lines);
+        let unrepeated = state.crashes.iter().filter(|crash| !crash.has_recurred);
+        result.unrepeated_crashes = unrepeated.map(|crash| crash.sentence.clone()).collect();
         self.inventory.complete(&mut result.coverage, seeds);
         result.seeds = state.seeds.as_ref().map_or(0, |seeds| seeds.history.count);
         for Warning { finding, .. } in &state.warnings {

@@ -10,6 +10,7 @@ use crate::output::table::{format_paragraph, format_row};
 use crate::output::verdict::format_warning_hint;
 use squall_experiments::{Count, CoveredPass};
 use squall_explore::sweep::Summary;
+use std::collections::BTreeSet;
 
 /// How many masked fields the report names.
 const MASKED_MAX: usize = 12;
@@ -103,6 +104,13 @@ impl TestResult {
         }
         lines.extend(format_row("tried", &tried, paint));
         lines.extend(format_screened(self.coverage.screened, paint));
+        let untested =
+            self.coverage.operations.iter().filter(|(_, operation)| operation.is_untested);
+        let untested = BTreeSet::from_iter(untested.map(|(name, _)| name.clone()));
+        if !untested.is_empty() {
+            let note = "no read and no SQL statement shows an effect".to_string();
+            lines.extend(format_notes("untested", &[(note, untested)].into(), paint));
+        }
         lines.extend(format_facts(&self.notes, paint));
         lines.extend(format_notes("excused", &self.excused, paint));
         lines.extend(format_notes("failed", &self.failed, paint));

@@ -12,8 +12,12 @@ use squall_explore::RunVerdict;
 use squall_explore::sweep::{Finding, Summary, SweepStatus};
 
 /// The codes of the notices about a test's coverage.
-pub(super) const COVERAGE_CODES: [Waiver; 3] =
-    [Waiver::RemainingExperiments, Waiver::FailingWrites, Waiver::NothingReadBack];
+pub(super) const COVERAGE_CODES: [Waiver; 4] = [
+    Waiver::UnexpectedExit,
+    Waiver::RemainingExperiments,
+    Waiver::FailingWrites,
+    Waiver::NothingReadBack,
+];
 /// How many operations a notice names.
 const NAMES_MAX: usize = 8;
 const FAILS_ALONE: &str = "succeeded among other requests, but not in experiments, which send only \
@@ -93,6 +97,12 @@ impl TestResult {
                 notices.push(Notice { severity, code: Some(code), message });
             }
         };
+        for crash in &self.unrepeated_crashes {
+            add(
+                Waiver::UnexpectedExit,
+                format!("in the API trial, {crash}; no separate run has repeated that"),
+            );
+        }
         if self.has_remaining() {
             let total = self.coverage.total();
             let left = match (total.planned.saturating_sub(total.done), self.coverage.is_surveyed) {
