@@ -53,6 +53,18 @@ fn long_job_that_a_kill_strands_is_stuck_at_the_late_read() {
 }
 
 #[test]
+fn job_that_keeps_a_value_of_its_reply_is_stuck() {
+    let accept = statement("COMMIT", |_, handler| {
+        (handler.status, handler.body) = (Some(202), json!({ "attempts": 0 }));
+    });
+    let show = statement("SELECT job", |data, handler| {
+        handler.body = json!({ "attempts": age(data).map(|_| *data.variable("timer")) });
+    });
+    let service = Service::new(&[START, START_TIMER, accept], show);
+    assert_begins(&verdict(&service, kill(after_reply()), 2), "stuck: read/attempts");
+}
+
+#[test]
 fn long_job_may_lag_at_the_early_read() {
     let show = statement("SELECT job", |data, handler| {
         let lag = 20 * (1 - *data.variable("timer"));

@@ -159,13 +159,12 @@ impl Run {
         let transcript = create_transcript(config, &roster, stdout)?;
         let mut settings = tracer_settings(plan, config, &roster, &options, handles, cores);
         let TracerOptions { has_change_steps, original_duration, rules, .. } = options;
-        let duration = plan.scenario.duration.max(original_duration.unwrap_or_default());
         let containers = Containers::new(config, &roster, rules)?;
         settings.has_shared_mounts = containers.has_shared_mounts();
         let (tracer, handle) = start_tracer(&settings, handles)?;
         Ok(Run {
             addresses: RefCell::new(options.to_addresses(config, &roster)),
-            duration,
+            duration: plan.scenario.duration.max(original_duration.unwrap_or_default()),
             calm_start: Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm),
             can_fill_disk: settings.disk.can_fill,
             has_disk_faults: has_change_steps || has_disk_faults(&plan.faults),

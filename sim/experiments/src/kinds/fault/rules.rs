@@ -7,6 +7,7 @@ use crate::compare::resource::{self, Resource};
 use crate::data::{ACCEPTED, Disruption, Fault, Point, Reason, Trial, Variation, Verdict};
 use crate::explain::wording::describe_replies;
 use crate::kinds::{Kind, recovery};
+use serde_json::Value;
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::PlanError;
 
@@ -127,7 +128,14 @@ impl Case<'_> {
             return Ok(None);
         }
         let passing = [initial, self.list_passing()?].concat();
-        let is_stuck = found.iter().all(|difference| difference.is_among(&passing));
+        // A worker can change a value of the reply before any read sees it.
+        let reply = &self.nearest.reference.replies[&0].body;
+        let is_in_reply = |difference: &Difference| {
+            reply.pointer(difference.pointer()).map(Value::to_string).as_ref()
+                == Some(&difference.actual)
+        };
+        let is_stuck =
+            found.iter().all(|difference| difference.is_among(&passing) || is_in_reply(difference));
         Ok(is_stuck.then_some((STUCK, found)))
     }
 
