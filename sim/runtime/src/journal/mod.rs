@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 
 const JOURNAL_FILE: &str = "journal";
 const WATERMARK_FILE: &str = "journal.synced";
+const TORN_PREFIX: &str = "journal.torn-";
 /// The journal is rewritten when it exceeds twice its initial size by this many bytes.
 const SLACK_BYTES: usize = 4 << 20;
 
@@ -24,6 +25,11 @@ const SLACK_BYTES: usize = 4 << 20;
 pub(crate) enum OpenError {
     #[error("no journal is here, and --require-data forbids creating one; check --data")]
     Missing,
+    #[error(
+        "the journal is missing, but {0} shows that there was one. Nothing was changed; `squall \
+         guide deploying` says how to recover"
+    )]
+    Lost(String),
     #[error("another process uses this directory")]
     Locked,
     #[error("{0}. Nothing was changed; `squall guide deploying` says how to recover")]
@@ -68,6 +74,8 @@ impl Journal {
         let contents = if let Some(bytes) = &bytes {
             let watermark = read_if_present(&path.join(WATERMARK_FILE))?.unwrap_or_default();
             format::parse(bytes, Watermark::decode(&watermark))?
+        } else if let Some(name) = find_companion(&path)? {
+            return Err(OpenError::Lost(name));
         } else {
             sync_ancestors(&path)?;
             Contents::default()
@@ -94,7 +102,7 @@ impl Journal {
         let original = self.path.join(JOURNAL_FILE);
         let bytes = fs::read(&original)?;
         // The checksum keeps earlier copies, but lets a boot that fails repeatedly reuse its copy.
-        let copy = original.with_extension(format!("torn-{:08x}", crc32fast::hash(&bytes)));
+        let copy = self.path.join(format!("{TORN_PREFIX}{:08x}", crc32fast::hash(&bytes)));
         let mut file = File::create(&copy)?;
         file.write_all(&bytes)?;
         file.sync_all()?;
@@ -163,6 +171,18 @@ impl Writer {
         self.watermark_file.rewind()?;
         self.watermark_file.write_all(&self.watermark.encode())
     }
+}
+
+/// Returns the name of a file that is written only once a journal is durable. `journal.new` is not
+/// one, since a crash during the first boot can leave it.
+fn find_companion(directory: &Path) -> io::Result<Option<String>> {
+    for entry in fs::read_dir(directory)? {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        if name == WATERMARK_FILE || name.starts_with(TORN_PREFIX) {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
 }
 
 fn read_if_present(path: &Path) -> io::Result<Option<Vec<u8>>> {

@@ -95,6 +95,7 @@ fn main() -> ExitCode {
         trial(network::node_starts_although_a_peer_is_unresolvable),
         trial(storage::torn_record_is_dropped_with_warning_and_copy),
         trial(storage::damage_to_synced_records_is_refused_and_left_unchanged),
+        trial(storage::missing_journal_is_refused_beside_its_other_files),
         trial(storage::directory_is_announced_and_can_be_required),
         trial(released::data_directory_opens_whole),
         trial(released::messages_keep_their_bytes),

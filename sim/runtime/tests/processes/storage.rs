@@ -57,3 +57,17 @@ pub(crate) fn directory_is_announced_and_can_be_required(pair: &mut Pair) {
         node.kill();
     }
 }
+
+pub(crate) fn missing_journal_is_refused_beside_its_other_files(pair: &mut Pair) {
+    write_and_kill(pair);
+    let directory = pair.data.join("n1");
+    fs::remove_file(directory.join("journal")).unwrap();
+    for (name, next) in [("journal.synced", "journal.torn-1"), ("journal.torn-1", "journal.new")] {
+        pair.expect("node n1 --attached", 2, &format!("the journal is missing, but {name} shows"));
+        assert_eq!(fs::read_dir(&directory).unwrap().count(), 1);
+        fs::rename(directory.join(name), directory.join(next)).unwrap();
+    }
+    let node = pair.start("node n1");
+    assert!(node.announcement.contains("created the data directory"), "{}", node.announcement);
+    node.kill();
+}
