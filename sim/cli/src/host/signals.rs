@@ -23,14 +23,17 @@ static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 pub(crate) fn install_handlers() {
     let Ok(mut signals) = Signals::new([SIGINT, SIGTERM]) else { return };
     HANDLE.get_or_init(|| signals.handle());
-    std::thread::spawn(move || {
-        while let Some(signal) = signals.forever().next() {
-            handle_signal(signal);
-            // `timeout` signals a command, and then its process group. That is one interrupt.
-            std::thread::sleep(DUPLICATE_WINDOW);
-            signals.pending().for_each(drop);
-        }
-    });
+    std::thread::spawn(move || while receive(&mut signals, handle_signal, std::thread::sleep) {});
+}
+
+/// Waits for one interrupt, and passes it to `handle`. Returns false if `signals` is closed.
+fn receive(signals: &mut Signals, handle: impl FnOnce(i32), sleep: impl FnOnce(Duration)) -> bool {
+    let Some(signal) = signals.forever().next() else { return false };
+    handle(signal);
+    // `timeout` signals a command, and then its process group. That is one interrupt.
+    sleep(DUPLICATE_WINDOW);
+    signals.pending().for_each(drop);
+    true
 }
 
 fn handle_signal(signal: i32) {
@@ -59,4 +62,27 @@ pub(crate) fn was_interrupted() -> bool {
         }
     });
     INTERRUPTED.load(Ordering::Relaxed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use signal_hook::consts::SIGUSR1;
+    use signal_hook::low_level::raise;
+
+    #[test]
+    fn two_signals_within_100_ms_count_as_one() {
+        let mut signals = Signals::new([SIGUSR1]).unwrap();
+        let (mut handled, mut slept) = (None, Duration::ZERO);
+        raise(SIGUSR1).unwrap();
+        let sleep = |duration| {
+            slept = duration;
+            raise(SIGUSR1).unwrap();
+        };
+        assert!(receive(&mut signals, |signal| handled = Some(signal), sleep));
+        assert_eq!((handled, slept), (Some(SIGUSR1), Duration::from_millis(100)));
+        assert_eq!(signals.pending().count(), 0);
+        raise(SIGUSR1).unwrap();
+        assert_eq!(signals.pending().count(), 1, "a later signal is another interrupt");
+    }
 }

@@ -287,7 +287,9 @@ impl TestResult {
 mod tests {
     use super::super::operations::Inventory;
     use super::*;
+    use crate::commands::sweep::output::SummaryBuilder;
     use squall_explore::Tally;
+    use squall_explore::sweep::{Shard, SweepParams};
 
     #[test]
     fn write_that_succeeded_in_the_trial_is_not_said_never_to_succeed() {
@@ -306,5 +308,33 @@ mod tests {
             Vec::from_iter(notices.into_iter().map(|notice| notice.message)),
             expected.map(|problem| format!("failing-writes: 1 write {problem}"))
         );
+    }
+
+    fn empty_summary(state: SweepStatus) -> Summary {
+        let swept =
+            SweepParams { first_seed: 0, last_seed: 0, strategy: "test".into(), sets: Vec::new() };
+        let builder = SummaryBuilder { swept: &swept, shards: &[Shard::WHOLE], variants: &[] };
+        builder.build_summary(&Default::default(), Default::default(), state)
+    }
+
+    #[test]
+    fn headline_says_that_earlier_findings_are_unchecked() {
+        let mut result = TestResult { has_unrepeated_findings: true, ..TestResult::default() };
+        result.decide(&empty_summary(SweepStatus::Interrupted));
+        let expected = "incomplete: no failure and unchecked findings of earlier tests in 0 seeds";
+        assert!(result.headline.starts_with(expected), "{}", result.headline);
+    }
+
+    #[test]
+    fn experiments_without_a_finished_seed_pass_with_a_notice() {
+        let message = "no seed has finished, so the scenario's own faults and checks are untested";
+        for (seeds, expected) in [(0, vec![message]), (1, Vec::new())] {
+            let mut result = TestResult { has_experiments: true, seeds, ..TestResult::default() };
+            result.coverage.has_compared = true;
+            result.coverage.is_surveyed = true;
+            assert_eq!(result.decide(&empty_summary(SweepStatus::Finished)), Exit::Fine);
+            let messages = result.notices.iter().map(|notice| notice.message.as_str());
+            assert_eq!(Vec::from_iter(messages), expected);
+        }
     }
 }
