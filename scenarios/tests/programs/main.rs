@@ -147,6 +147,7 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         test_command::test_without_a_successful_write_is_vacuous,
         test_command::unconfirmed_violation_is_shown_unless_the_baseline_has_it,
         test_command::deadline_abandons_seeds_experiments_and_the_trial,
+        test_command::error_leaves_no_earlier_pass,
         test_command::signal_ends_a_test_with_its_result,
         test_command::stored_seed_is_repeated_after_the_deadline_but_not_shrunk_or_measured,
     ]

@@ -183,3 +183,21 @@ pub(crate) fn unconfirmed_violation_is_shown_unless_the_baseline_has_it() {
     fs::write(project.0.join("known.json"), baseline.to_string()).expect("cannot write");
     project.expect(&format!("{TEST} --for 1ns --baseline known.json"), 4, &["no failure in 0 of"]);
 }
+
+pub(crate) fn error_leaves_no_earlier_pass() {
+    let project = Project::new("test-error", "format = ");
+    let junit = project.0.join("squall-out/junit.xml");
+    let pass = || project.expect("sweep raft/steady --seeds 1 --jobs 1", 0, &[]);
+    for command in ["sweep it.toml", "merge missing"] {
+        pass();
+        project.expect(command, 2, &[]);
+        assert!(!junit.exists() && !project.0.join("squall-out/summary.json").exists());
+    }
+    pass();
+    project.expect(TEST, 2, &[]);
+    let report = fs::read_to_string(junit).expect("the error is reported");
+    assert!(report.contains(r#"tests="1" failures="0" errors="1""#), "{report}");
+    let summary = read_json(&project, "squall-out/summary.json");
+    assert_eq!((&summary["exit"], &summary["runs"]), (&json!(2), &json!(0)));
+    project.expect("merge squall-out --out merged", 4, &["incomplete"]);
+}

@@ -34,6 +34,7 @@ pub(crate) fn merge(
 ) -> Result<Exit, CliError> {
     let mode = options.shrinking.time_limit()?.map_or(ShrinkMode::Disabled, ShrinkMode::Shrink);
     let jobs = job_count(options.jobs)?;
+    let locked = withdraw_merged_pass(options)?;
     let shard_results = read_shard_results(catalogue, options)?;
     let mut merged = merge_summaries(&shard_results)?;
     let mut report: Box<dyn Report> = match merge_tests(&shard_results)? {
@@ -41,7 +42,7 @@ pub(crate) fn merge(
         None => Box::new(SweepReport { is_merge: true }),
     };
     let coverage = code_coverage::read_shards(&shard_results)?;
-    let dir = OutputDir::open(Path::new(&options.out))?;
+    let dir = locked.map_or_else(|| OutputDir::open(Path::new(&options.out)), Ok)?;
     dir.recover()?;
     let controls = Default::default();
     let host = SweepHost::without_limit(&dir, &controls, console);
@@ -95,6 +96,13 @@ pub(crate) fn merge(
     }
     measure_failures(catalogue, &merged, &failures, (&host, deadline), exit, console)?;
     Ok(exit)
+}
+
+/// Like [`output::withdraw_pass`], unless the output directory is one of the shards.
+fn withdraw_merged_pass(options: &MergeArgs) -> Result<Option<OutputDir>, CliError> {
+    let out = Path::new(&options.out);
+    let is_out = |shard: &String| fs::canonicalize(shard).ok() == out.canonicalize().ok();
+    if options.dirs.iter().any(is_out) { Ok(None) } else { output::withdraw_pass(out) }
 }
 
 /// Adds up the results of `squall test`, if the shards have any.

@@ -73,13 +73,14 @@ pub(crate) fn sweep(
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let settings = SweepSettings::new(options)?;
+    let locked = output::withdraw_pass(Path::new(&options.out))?;
     let sets = options.settings();
     let out = Some(Path::new(&options.out));
     let chosen = select_runnable_scenarios(catalogue, &options.scenarios, &sets, out, console)?;
     let mut variants = build_variants(chosen, options.grid)?;
     let dispatcher = pairs::prepare(options, &settings, &mut variants)?
         .map(|search| Dispatcher::new(Some(search), None, Duration::ZERO, console.clock));
-    let runner = Runner::open(catalogue, options, &settings, console)?;
+    let runner = Runner::open(catalogue, options, &settings, locked, console)?;
     let exhaustive = exhaustive::parse_options(options, &settings, &variants)?;
     let (runs, host) = ((&variants[..], runner.shard), runner.host(console));
     let mut search = match &dispatcher {

@@ -24,12 +24,13 @@ use squall_explore::Gap;
 use squall_explore::repro::StoredRepro;
 use squall_explore::sweep::{
     Finding, OutputDir, Progress, SUMMARY_VERSION, Shard, Summary, SweepEnvironment, SweepParams,
-    SweepStatus, Variant, VariantSummary,
+    SweepStatus, Variant, VariantSummary, read_summary,
 };
 use squall_explore::symptom::group_signature;
-use squall_explore::{Executor, MissingCoverage, RunHandles, RunVerdict};
+use squall_explore::{Executor, MissingCoverage, RunHandles, RunVerdict, files};
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 
 /// The parts of a sweep summary that stay constant during the sweep.
 pub(super) struct SummaryBuilder<'a> {
@@ -207,6 +208,25 @@ pub(super) fn write_results(
     let junit = super::junit::format_junit_report(&report.list_test_cases(summary));
     dir.write("junit.xml", paths.redact(&junit).as_bytes())?;
     Ok(report.write_summary(summary, dir)?)
+}
+
+/// Locks an output directory that exists, and removes a pass from it. That pass would otherwise
+/// stand for a command that fails, hangs or is killed before it has a result.
+pub(super) fn withdraw_pass(out: &Path) -> Result<Option<OutputDir>, CliError> {
+    if !out.is_dir() {
+        return Ok(None);
+    }
+    let dir = OutputDir::open(out)?;
+    let stale: &[&str] = match read_summary(out) {
+        Ok(Summary { state: SweepStatus::Finished, exit: 0, .. }) => &["junit.xml", "summary.json"],
+        Ok(Summary { state: SweepStatus::Running, .. }) => &["junit.xml"],
+        Ok(_) | Err(_) => &[],
+    };
+    for path in stale.iter().map(|name| dir.file_path(name)).filter(|path| path.exists()) {
+        fs::remove_file(&path)
+            .map_err(|error| CliError::Usage(files::format_write_error(&path, &error)))?;
+    }
+    Ok(Some(dir))
 }
 
 /// Prints a notice if the output directory `out` holds repros that belong to none of `groups`.

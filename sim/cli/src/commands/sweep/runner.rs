@@ -60,16 +60,17 @@ pub(super) struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
-    /// Locks the output directory.
+    /// Creates and locks the output directory, unless it is `locked` already.
     pub(super) fn open(
         catalogue: &'a Catalogue,
         options: &'a SweepArgs,
         settings: &'a SweepSettings,
+        locked: Option<OutputDir>,
         console: &Console<'_>,
     ) -> Result<Runner<'a>, CliError> {
         let shard = shard::resolve_shard(options.shard.as_deref(), console.environment)?;
         let known = read_known_failures(options)?;
-        let dir = OutputDir::open(Path::new(&options.out))?;
+        let dir = locked.map_or_else(|| OutputDir::open(Path::new(&options.out)), Ok)?;
         let leftovers = dir.recover()?;
         let (swept, controls) = (sweep_params(options, settings), Controls::default());
         Ok(Runner { catalogue, options, settings, shard, known, swept, dir, leftovers, controls })

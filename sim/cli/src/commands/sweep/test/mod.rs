@@ -3,6 +3,7 @@
 
 mod args;
 mod budget;
+mod error;
 mod operations;
 mod printing;
 mod recorder;
@@ -17,7 +18,7 @@ use super::experiments::{Crash, Dispatcher, Warning};
 use super::host::SweepHost;
 use super::runner::{self, Runner, read_known_failures};
 use super::shrinking::ShrinkMode;
-use super::{SweepArgs, SweepSettings, pairs, shard};
+use super::{SweepArgs, SweepSettings, output, pairs, shard};
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
@@ -57,6 +58,22 @@ pub(crate) fn test(
     args: &TestArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
+    let options = args.to_sweep();
+    let locked = output::withdraw_pass(Path::new(&options.out))?;
+    let result = run_test(catalogue, args, locked, console);
+    if let Err(error) = &result {
+        // The test's own error matters more than one in recording it.
+        _ = error::record(&options, error, console);
+    }
+    result
+}
+
+fn run_test(
+    catalogue: &Catalogue,
+    args: &TestArgs,
+    locked: Option<OutputDir>,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
     let mut options = args.to_sweep();
     let mut settings = SweepSettings::new(&options)?;
     let time_limit = settings.time_limit.unwrap_or_default();
@@ -75,7 +92,8 @@ pub(crate) fn test(
         tried,
     };
     let Some(mut planner) = planner else {
-        return test.end_early(&Runner::open(catalogue, &options, &settings, console)?, console);
+        let runner = Runner::open(catalogue, &options, &settings, locked, console)?;
+        return test.end_early(&runner, console);
     };
     let Inventory { config, only, .. } = &mut test.inventory;
     *config = Config::of_plan(&planner.plan(0)?).unwrap_or_default();
@@ -92,12 +110,13 @@ pub(crate) fn test(
         test.initial.denied.extend(checks.denies(code).then(|| code.to_string()));
     }
     if test.result_without_runs().has_only_failing_writes() && test.list_crashes().is_empty() {
-        return test.end_early(&Runner::open(catalogue, &options, &settings, console)?, console);
+        let runner = Runner::open(catalogue, &options, &settings, locked, console)?;
+        return test.end_early(&runner, console);
     }
 
     let (variants, dispatcher) = test.prepare(planner, shard, time_limit, console)?;
     settings.time_limit = Some(budget.deadline.saturating_sub((console.clock)()));
-    let runner = Runner::open(catalogue, &options, &settings, console)?;
+    let runner = Runner::open(catalogue, &options, &settings, locked, console)?;
     test.run(&runner, variants, &dispatcher, &budget, console)
 }
 
