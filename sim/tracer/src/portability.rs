@@ -26,6 +26,10 @@ pub struct HostFiles {
     pub project_mounts: Vec<(PathBuf, PathBuf)>,
     /// Whether the tracer's responses list the files that nodes use.
     pub records_use: bool,
+    /// Whether they list the files of the host and of bind mounts that nodes read or look up, which
+    /// needs no further ptrace-stops. A listed directory has [`Extent::Tree`]. `records_use` takes
+    /// precedence.
+    pub records_reads: bool,
 }
 
 /// The index of an archive. It describes the host on which the archive was packed.

@@ -136,5 +136,5 @@ fn move_to_place(real: &Path, may_be_outside: bool) -> String {
 pub(crate) fn host_files(text: &str) -> HostFiles {
     let mut project_mounts = places();
     project_mounts.retain(|(place, _)| text.contains(&*place.to_string_lossy()));
-    HostFiles { archive: archive().as_deref().cloned(), project_mounts, records_use: false }
+    HostFiles { archive: archive().as_deref().cloned(), project_mounts, ..HostFiles::default() }
 }

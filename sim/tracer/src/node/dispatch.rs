@@ -75,6 +75,8 @@ impl Node {
         }
         if self.shared.records_files() {
             self.record_syscall(tid, call);
+        } else if self.records_reads() {
+            self.record_reads(tid, call);
         }
         // A pass-through syscall is trapped only to set breakpoints, to record it, or to let a
         // fault make it fail. The trap must have no other effect on the run.

@@ -125,7 +125,7 @@ impl Node {
     /// `AT_RANDOM` and the processor's instructions for them.
     fn prepare_program(&mut self, pid: Tid) -> Result<(), Failure> {
         let (shared, random) = (self.shared.clone(), self.random.bytes(16));
-        let mut executed = None;
+        let (mut executed, is_recorded) = (None, shared.records_files() || self.records_reads());
         self.thread_mut(pid).tracee.run_before_first_instruction(|tracee, registers| {
             let auxiliary = AuxiliaryVector::read(tracee, registers)?;
             if let Some(address) = auxiliary.value(libc::AT_RANDOM) {
@@ -136,8 +136,7 @@ impl Node {
                     tracee.write(entry.at(1), &value)?;
                 }
             }
-            if let Some(name) = auxiliary.value(libc::AT_EXECFN).filter(|_| shared.records_files())
-            {
+            if is_recorded && let Some(name) = auxiliary.value(libc::AT_EXECFN) {
                 executed = Some(tracee.read_string(Ptr::new(name))?);
             }
             cpu_model::apply(tracee)?;

@@ -1,9 +1,10 @@
-//! Records the files that a node uses from the host, its image and its mounts, for archiving.
+//! Records the files that a node uses from the host, its image and its mounts, for archiving, or
+//! only those that it reads, which identify its build.
 
 use super::{Node, Shared, Tid};
 use crate::arch::Call;
-use crate::image::resolve;
-use crate::portability::Extent;
+use crate::image::{HostCopy, resolve};
+use crate::portability::{Extent, UsedFile};
 use crate::ptrace::Ptr;
 use crate::syscall::table::{self, nr};
 use elf::ElfBytes;
@@ -30,10 +31,7 @@ impl Node {
             self.record_listing(&self.absolute_path(tid, call.arguments[0] as i32, b""));
         }
         let is_rename = [nr::rename, nr::renameat, nr::renameat2].contains(&call.number);
-        for (index, dirfd) in table::path_arguments(call) {
-            let name = self.threads[&tid].tracee.read_string(Ptr::new(call.arguments[index]));
-            let Some(name) = name.ok().filter(|name| !name.is_empty()) else { continue };
-            let path = self.absolute_path(tid, dirfd, &name);
+        for path in self.list_paths(tid, call) {
             self.record_path(&path, if is_rename { Extent::Tree } else { Extent::Contents });
             if [nr::rmdir, nr::unlinkat].contains(&call.number) {
                 self.record_listing(&path);
@@ -41,8 +39,71 @@ impl Node {
         }
     }
 
+    pub(super) fn records_reads(&self) -> bool {
+        self.shared.settings.host_files.records_reads
+            && self.boot.container.as_ref().is_none_or(|container| {
+                container.mounts.iter().any(|mount| mount.path == HostCopy::PATH)
+            })
+    }
+
+    /// Records the files that a syscall is about to read. A `stat` counts too: Python, for example,
+    /// opens only the bytecode of a module whose source seems unchanged.
+    pub(super) fn record_reads(&mut self, tid: Tid, call: Call) {
+        let is_write_only =
+            |index: usize| call.arguments[index] as i32 & libc::O_ACCMODE == libc::O_WRONLY;
+        if call.number == nr::open && is_write_only(1)
+            || call.number == nr::openat && is_write_only(2)
+        {
+            return;
+        }
+        if [nr::getdents, nr::getdents64].contains(&call.number) {
+            self.record_read(&self.absolute_path(tid, call.arguments[0] as i32, b""), Extent::Tree);
+        }
+        for path in self.list_paths(tid, call) {
+            self.record_read(&path, Extent::Contents);
+        }
+    }
+
+    /// Records a file with the links that lead to it, apart from those of the image.
+    fn record_read(&mut self, path: &Path, extent: Extent) {
+        let (root, links) = (self.root_path(), RefCell::new(Vec::new()));
+        let resolved = resolve(path, &|path| {
+            if path.starts_with("proc") {
+                return None;
+            }
+            let target = root.join(path).read_link().ok()?;
+            links.borrow_mut().push((path.to_owned(), Extent::Contents));
+            Some(target)
+        });
+        let image = self.boot.container.as_ref().map(|container| &container.image);
+        let file = resolved.ok().map(|path| (path, extent));
+        for (path, extent) in links.into_inner().into_iter().chain(file) {
+            let source = self.volumes.find_source(&self.shared.host, &self.boot, &path, extent);
+            if let Some(source) = source
+                && (image.is_none() || source.origin.as_ref() != image)
+            {
+                self.response.used_files.push(UsedFile { extent, ..source });
+            }
+        }
+    }
+
+    /// Returns the absolute paths that the arguments of a syscall name.
+    fn list_paths(&self, tid: Tid, call: Call) -> Vec<PathBuf> {
+        let mut paths = Vec::new();
+        for (index, dirfd) in table::path_arguments(call) {
+            let name = self.threads[&tid].tracee.read_string(Ptr::new(call.arguments[index]));
+            let Some(name) = name.ok().filter(|name| !name.is_empty()) else { continue };
+            paths.push(self.absolute_path(tid, dirfd, &name));
+        }
+        paths
+    }
+
     /// Records a program and its interpreters, which the kernel opens without a syscall.
     pub(super) fn record_executable(&mut self, tid: Tid, name: &[u8]) {
+        if !self.shared.records_files() {
+            return self
+                .record_read(&self.absolute_path(tid, libc::AT_FDCWD, name), Extent::Contents);
+        }
         let mut name = name.to_vec();
         for _ in 0..EXECUTABLES_MAX {
             let path = self.absolute_path(tid, libc::AT_FDCWD, &name);
