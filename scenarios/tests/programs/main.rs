@@ -82,6 +82,7 @@ fn container_trials() -> impl IntoIterator<Item = Trial> {
         containers::nodes_share_the_files_locks_and_sockets_of_a_volume,
         containers::published_port_of_a_service_reaches_its_sidecar,
         containers::sidecar_and_health_check_reach_the_loopback_interface,
+        images::count_of_a_test_depends_only_on_the_mounted_files_that_were_read,
         images::repro_moves_and_packs_with_its_mounts,
         defaults::setup_job_may_have_a_health_check_and_use_the_domain_of_a_network,
         defaults::failed_start_after_a_fault_advises_a_restart_policy,

@@ -407,3 +407,35 @@ pub(crate) fn repro_moves_and_packs_with_its_mounts() {
     assert!(output.contains("volume mount /app/") && !output.contains("squall: "), "{output}");
     assert!(!output.contains("checksums"), "the packed image counts as a change: {output}");
 }
+
+pub(crate) fn count_of_a_test_depends_only_on_the_mounted_files_that_were_read() {
+    let project = Project::new("read-files");
+    let layer = script("say $(cat /app/used /app/optional) /app/steps/*; sleep 1; exit 3");
+    project.build("image", &json!({"Cmd": ["main"]}), layer);
+    project.write("used", "first\n");
+    project.write("steps/1.sql", "");
+    project.configure("image = 'image'\nmounts = { '/app' = '.' }");
+    // Each test only repeats this failure, whatever the speed of the host.
+    let seeds = json!({ "failures": { "a": 1 } });
+    let mut tried = json!({ "version": 1, "scenarios": { "it.toml": { "seeds": seeds } } });
+    let mut keeps_count_after = |edited: &str| {
+        project.write(edited, "edited\n");
+        tried["scenarios"]["it.toml"]["seeds"]["count"] = 5.into();
+        project.write("results/tried.json", &tried.to_string());
+        project.squall("test it.toml --jobs 1 --for 1ns --out results", 1);
+        let text = fs::read_to_string(project.0.join("results/tried.json")).expect("a history");
+        tried = text.parse().expect("the history is JSON");
+        tried["scenarios"]["it.toml"]["seeds"]["count"] == 5
+    };
+    keeps_count_after("test.log");
+    for unread in [".git/index", "notes.md", "steps/squall-out/summary.json"] {
+        assert!(keeps_count_after(unread), "{unread}");
+    }
+    for read in ["used", "optional", "steps/2.sql"] {
+        assert!(!keeps_count_after(read), "{read}");
+    }
+    project.squall("run it.toml --seed 1 --pin results/it.json", 1);
+    project.write(".git/index", "committed\n");
+    let output = project.squall("run results/it.json", 1);
+    assert!(!output.contains("changed"), "{output}");
+}

@@ -61,8 +61,14 @@ pub(crate) fn trial_continues_in_the_next_test_until_the_programs_change() {
         stored["it.toml"]["stage"]["unfinished"]["finished_tasks"].as_u64()
     };
     assert_eq!([finished_tasks(), finished_tasks()], [Some(1), Some(2)]);
+    fs::rename(project.0.join("board.py"), project.0.join("module.py")).expect("cannot rename");
+    let importer = "import runpy\nrunpy.run_module('module', run_name='__main__')";
+    fs::write(project.0.join("board.py"), importer).expect("cannot write the server");
+    assert_eq!(finished_tasks(), Some(1));
+    fs::write(project.0.join("test.log"), "unread").expect("cannot write the log");
+    assert_eq!(finished_tasks(), Some(2));
     let edited = format!("{}\n# edited\n", include_str!("board.py"));
-    fs::write(project.0.join("board.py"), edited).expect("cannot write the server");
+    fs::write(project.0.join("module.py"), edited).expect("cannot write the module");
     assert_eq!(finished_tasks(), Some(1));
 }
 

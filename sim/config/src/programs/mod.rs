@@ -1,6 +1,7 @@
 //! The `[config]` table of a scenario with programs: what each kind of node runs, and how clients
 //! talk to it.
 
+pub mod build;
 mod code_points;
 mod commands;
 mod compare;

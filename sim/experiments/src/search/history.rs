@@ -56,6 +56,11 @@ impl History {
         }
     }
 
+    /// Makes the next search that of a new build, even if its plan is the same.
+    pub fn forget_build(&mut self) {
+        self.programs.clear();
+    }
+
     pub(crate) fn add(&mut self, identity: Identity, has_failed: bool) {
         self.tried.insert(identity, self.search);
         if has_failed {

@@ -18,9 +18,9 @@ use history::{History, Unconfirmed};
 use queue::Queue;
 use shares::{Shares, TimeLimit};
 use squall_config::programs::Config;
+use squall_config::programs::build::remove_incidentals;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
-use squall_engine::subject::{PlanKey, ProgramPlan};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use summary::Summary;
 
@@ -35,7 +35,7 @@ pub enum Lack {
 /// Returns a hash of everything in a plan that can change the result of an experiment.
 fn identify_programs(base: &Plan, volatile: &[String]) -> String {
     let mut plan = Plan { name: String::new(), ..base.clone() };
-    ProgramPlan(&mut plan).remove(&[PlanKey::Host, PlanKey::FilesFrom]);
+    remove_incidentals(&mut plan);
     plan.workload.mix.clear();
     let text = serde_json::json!([plan, volatile, env!("CARGO_PKG_VERSION")]).to_string();
     format!("{:016x}", hash(&text))

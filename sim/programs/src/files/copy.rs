@@ -3,6 +3,7 @@
 use super::executable::is_executable;
 use super::project::{host_path, real_path};
 use crate::config::Program;
+use crate::config::build::is_output_directory;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -28,7 +29,7 @@ impl HostFile {
 }
 
 /// Returns the regular files and empty directories at or below `source`, sorted by name. Symlinks
-/// are followed.
+/// are followed, and squall's output directories are left out.
 pub(crate) fn list_files(source: &Path) -> io::Result<Vec<HostFile>> {
     let source = &real_path(source);
     let (mut files, mut bytes, mut entries) = (Vec::new(), 0, 0);
@@ -47,6 +48,9 @@ pub(crate) fn list_files(source: &Path) -> io::Result<Vec<HostFile>> {
             let earlier = pending.len();
             for entry in fs::read_dir(&path).map_err(locate)? {
                 let entry = entry.map_err(locate)?;
+                if is_output_directory(&entry.path()) {
+                    continue;
+                }
                 pending.push((
                     format!("{suffix}/{}", entry.file_name().display()),
                     real.join(entry.file_name()),

@@ -3,6 +3,7 @@
 use super::needs;
 use super::project::{self, host_path};
 use crate::config::Program;
+pub(crate) use crate::config::build::has_script_extension;
 use squall::engine::subject::PlanError;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -26,10 +27,6 @@ const PACKAGES: [(&str, &str); 10] = [
     ("valkey-server", "valkey-server"),
 ];
 
-/// The file extensions that identify a command argument as a script, rather than a server's data
-/// file.
-const SCRIPT_EXTENSIONS: [&str; 8] = ["jar", "js", "mjs", "php", "pl", "py", "rb", "sh"];
-
 /// Finds the executable `program`, which is either a path or a name in the nodes' `PATH`.
 pub(crate) fn locate(program: &str) -> Option<PathBuf> {
     if program.contains('/') {
@@ -37,11 +34,6 @@ pub(crate) fn locate(program: &str) -> Option<PathBuf> {
     }
     let mut candidates = SEARCH_PATH.iter().map(|directory| Path::new(directory).join(program));
     candidates.find(|path| host_path(path).is_file())
-}
-
-pub(crate) fn has_script_extension(word: &str) -> bool {
-    let extension = Path::new(word).extension().and_then(|extension| extension.to_str());
-    extension.is_some_and(|extension| SCRIPT_EXTENSIONS.contains(&extension))
 }
 
 /// Returns `path` itself, or the path below `scenario_dir` if the file exists only there.

@@ -3,16 +3,19 @@
 use super::needs::cache_root;
 use super::{copy, image, project};
 use crate::base::InvalidSetting;
-use crate::config::{Config, Program, kind_of};
+use crate::config::{Config, Program, build, kind_of};
 use squall::engine::scenario::Roster;
 use squall_tracer::image::{HostCopy, Image};
 use squall_tracer::ipc::Mount;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// A uid and a gid.
 type Owner = (u32, u32);
+
+/// The copies of bind mounts that this process uses, each with its source and its owner.
+static LOADED: Mutex<Vec<(String, Owner, Arc<HostCopy>)>> = Mutex::new(Vec::new());
 
 /// An entry of a program's `mounts`, as the tracer needs it.
 pub(crate) struct Resolved {
@@ -162,12 +165,19 @@ fn find_provider<'a>(users: &[&'a Entry<'a>]) -> io::Result<&'a Entry<'a>> {
 
 /// Loads a bind mount's files once per process, so that all runs of a sweep see the same files.
 fn load_copy(source: &str, owner: Owner) -> io::Result<Arc<HostCopy>> {
-    static LOADED: Mutex<Vec<(String, Owner, Arc<HostCopy>)>> = Mutex::new(Vec::new());
     let mut loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some((.., files)) = loaded.iter().find(|it| it.0 == source && it.1 == owner) {
         return Ok(files.clone());
     }
-    let files = Arc::new(HostCopy::load(Path::new(source), owner, &cache_root())?);
+    let files =
+        Arc::new(HostCopy::load(Path::new(source), owner, &cache_root(), build::is_ignored)?);
     loaded.push((source.to_string(), owner, files.clone()));
     Ok(files)
+}
+
+/// Returns the source of the bind mount that has been copied to this directory of the cache.
+pub(super) fn find_source(directory: &Path) -> Option<PathBuf> {
+    let loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
+    let (source, ..) = loaded.iter().find(|(.., copy)| copy.directory == directory)?;
+    Some(source.into())
 }

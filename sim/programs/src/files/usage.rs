@@ -1,10 +1,18 @@
-//! Records which of the host's files runs use, and gives them its variables, for archives.
+//! Records which of the host's files runs use, for archives and for the identity of a build. Also
+//! gives runs the host's variables.
 
-use super::project;
+use super::{mounts, project};
 use crate::config::Program;
-use squall_tracer::portability::UsedFile;
+use crate::config::build::ReadFiles;
+use squall_tracer::image::HostCopy;
+use squall_tracer::portability::{Extent, UsedFile};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+/// The host's files in these directories belong to no project, unless the project itself is there.
+const SYSTEM_DIRECTORIES: [&str; 10] =
+    ["/bin", "/dev", "/etc", "/lib", "/lib64", "/proc", "/run", "/sbin", "/sys", "/usr"];
 
 thread_local! {
     /// The files that this thread's runs have used, or `None` while they are not being recorded.
@@ -44,6 +52,39 @@ pub(crate) fn is_recording() -> bool {
 
 pub(crate) fn record(files: &mut Vec<UsedFile>) {
     USED.with_borrow_mut(|used| used.iter_mut().for_each(|used| used.extend(files.drain(..))));
+    if !files.is_empty() {
+        let project = project::directory();
+        files.drain(..).for_each(|file| record_read(&file, &project));
+    }
+}
+
+fn record_read(file: &UsedFile, project: &Path) {
+    let path = Path::new(&file.path);
+    let is_listing = file.extent == Extent::Tree;
+    let add = |source: &Path, copy: &Path, is_listing: bool| {
+        let relative = source.strip_prefix(project).unwrap_or(source);
+        let name = PathBuf::from_iter(Path::new(".").join(relative).components());
+        ReadFiles::record(format!("{}{}", name.display(), if is_listing { "/" } else { "" }), copy);
+    };
+    let Some(origin) = &file.origin else {
+        // The directories that lead to the project differ between checkouts.
+        if project.starts_with(path) && !is_listing {
+            return;
+        }
+        if path.starts_with(project) || !SYSTEM_DIRECTORIES.iter().any(|top| path.starts_with(top))
+        {
+            add(path, path, is_listing);
+        }
+        return;
+    };
+    let Some(source) = mounts::find_source(origin) else { return };
+    let Ok(rest) = path.strip_prefix(HostCopy::PATH) else { return };
+    // The copy is that of the link's target, if the source is a link.
+    if source.is_symlink() {
+        add(&source, &source, false);
+    }
+    let source = source.canonicalize().unwrap_or(source);
+    add(&source.join(rest), &PathBuf::from_iter(&HostCopy::locate(origin, path)), is_listing);
 }
 
 pub(crate) fn start_recording() {

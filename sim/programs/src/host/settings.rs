@@ -2,6 +2,7 @@
 
 use crate::base::Rules;
 use crate::base::address::{Addresses, hosts_file};
+use crate::config::build::ReadFiles;
 use crate::config::{Config, Filesystem, Program, Threads};
 use crate::files::{project, usage};
 use squall::RunHandles;
@@ -65,6 +66,7 @@ pub(super) fn tracer_settings(
     settings.host_files =
         project::host_files(&configs.map(ToString::to_string).collect::<String>());
     settings.host_files.records_use = usage::is_recording();
+    settings.host_files.records_reads = ReadFiles::is_recording() && project::archive().is_none();
     settings.measures_coverage = handles.coverage.is_some();
     settings.disk = disk_settings(&plan.faults, config);
     let is_inspected = cores.as_ref().is_some_and(|cores| cores.includes_failed_exits);

@@ -1,22 +1,21 @@
 //! Checksums of programs and scripts. When a stored failure is replayed, they reveal which files
 //! have changed since it was recorded.
 
+pub(super) use crate::config::build::MOUNT_PREFIX;
+use crate::config::build::hash_file;
 use crate::config::{Config, Program};
 use crate::files::executable::{has_script_extension, is_on_node, locate};
 use crate::files::{copy, image, mounts, project};
 use squall::engine::scenario::Roster;
 use squall::engine::subject::{PlanError, ProgramCommand};
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 /// Maps a path to `crc32:CHECKSUM:LENGTH`, or to an empty string for a missing program. Maps an
 /// image to its digest.
 pub(super) type Checksums = BTreeMap<String, String>;
-
-pub(super) const MOUNT_PREFIX: &str = "mount:";
 
 /// Records the checksums of the executable and scripts of `command`, and of the host files in
 /// `program.copy`.
@@ -125,11 +124,14 @@ pub(super) fn cached_checksum(path: &str) -> String {
 }
 
 /// Computes the checksum of a file or directory. For a directory, it covers the names and contents
-/// of all files.
+/// of all files outside `.git`.
 fn checksum(path: &str) -> io::Result<String> {
     let (path, mut hasher, mut length) = (Path::new(path), crc32fast::Hasher::new(), 0);
     if project::host_path(path).is_dir() {
         for file in copy::list_files(path)?.iter().filter(|file| !file.is_directory()) {
+            if file.suffix.split('/').any(|name| name == ".git") {
+                continue;
+            }
             hasher.update(file.suffix.as_bytes());
             length += hash_file(&file.path, &mut hasher)?;
         }
@@ -137,25 +139,6 @@ fn checksum(path: &str) -> io::Result<String> {
         length = hash_file(&project::host_path(path), &mut hasher)?;
     }
     Ok(format!("crc32:{:08x}:{length}", hasher.finalize()))
-}
-
-/// Feeds a regular file to `hasher`, and returns its length in bytes.
-fn hash_file(path: &Path, hasher: &mut crc32fast::Hasher) -> io::Result<usize> {
-    // Reject special files: opening a FIFO would block, and a device may never reach end of file.
-    if !path.is_file() {
-        return Err(io::ErrorKind::NotFound.into());
-    }
-    let (mut reader, mut length) = (BufReader::with_capacity(1 << 16, File::open(path)?), 0);
-    loop {
-        let chunk = reader.fill_buf()?;
-        let count = chunk.len();
-        if count == 0 {
-            return Ok(length);
-        }
-        hasher.update(chunk);
-        length += count;
-        reader.consume(count);
-    }
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //! tried on them. The requests are sent in the epilogue of an otherwise empty run.
 
 use super::{Purpose, StartedRun, recordings, start_run};
+use crate::config::build::{ReadFiles, remove_incidentals};
 use crate::config::{Client, Config};
 use crate::experiments::Booted;
 use crate::host::{Epilogue, ProgramHost, ProgramProtocol};
@@ -13,7 +14,7 @@ use squall::engine::digest::FixedHasher;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::{Document, ScenarioError};
 use squall::engine::subject::{
-    Derivation, OutputPaths, PlanError, PlanKey, Planner, ProgramPlan, ProtocolSubject, RunOptions,
+    Derivation, OutputPaths, PlanError, Planner, ProtocolSubject, RunOptions,
 };
 use squall_config::api::Exchange;
 use squall_config::toml::format_value;
@@ -30,6 +31,8 @@ const REBOOTS_MAX: usize = 12;
 struct StoredTrial {
     /// A hash of the programs, the descriptions and the settings.
     inputs: String,
+    /// A trial that lacks these is repeated, since its programs may have changed.
+    files: ReadFiles,
     #[serde(default)]
     account: Account,
     stage: Stage,
@@ -60,7 +63,7 @@ fn identify_inputs(
     let mut plans = Vec::new();
     for boot in boots {
         let mut plan = Plan { name: String::new(), ..(*boot).clone() };
-        ProgramPlan(&mut plan).remove(&[PlanKey::Host, PlanKey::FilesFrom]);
+        remove_incidentals(&mut plan);
         plans.push(plan);
     }
     let keys = ["api", "operations", "protos", "session", "success"].map(|key| &table[key]);
@@ -101,7 +104,7 @@ fn to_derivation(
             crashes: derivation.crashes.clone(),
         }
     };
-    derivation.state = json!(StoredTrial { inputs, account, stage });
+    derivation.state = json!(StoredTrial { inputs, files: ReadFiles::current(), account, stage });
     derivation.was_stopped = was_stopped;
     derivation
 }
@@ -133,8 +136,10 @@ pub(crate) fn derive(
     }
     let plans = [&plan].into_iter().chain(tests.iter().map(|(_, plan)| plan));
     let inputs = identify_inputs(&Vec::from_iter(plans), &table, &codec, descriptions, &recorded);
-    let mut stored =
-        StoredTrial::deserialize(earlier).ok().filter(|stored| stored.inputs == inputs);
+    ReadFiles::start_recording();
+    let mut stored = StoredTrial::deserialize(earlier)
+        .ok()
+        .filter(|stored| stored.inputs == inputs && stored.files.resume());
     let finished = stored.take_if(|stored| matches!(stored.stage, Stage::Finished { .. }));
     if let Some(Stage::Finished { config, report, described, failing, crashes }) =
         finished.map(|own| own.stage)

@@ -10,6 +10,7 @@ use super::source::{Hashing, hash};
 use super::{HostCopy, about, invalid, root_of};
 use crate::ipc;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, Metadata, Permissions, TryLockError};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -31,7 +32,12 @@ struct Entry {
     stamp: String,
 }
 
-pub(super) fn load(source: &Path, owner: (u32, u32), cache: &Path) -> io::Result<HostCopy> {
+pub(super) fn load(
+    source: &Path,
+    owner: (u32, u32),
+    cache: &Path,
+    is_ignored: fn(&Path) -> bool,
+) -> io::Result<HostCopy> {
     let copies = cache.join("mounts");
     DirBuilder::new()
         .recursive(true)
@@ -73,6 +79,8 @@ pub(super) fn load(source: &Path, owner: (u32, u32), cache: &Path) -> io::Result
             ipc::send(&mut File::create(index_path)?, &index)?;
         }
         lock.lock_shared()?;
+        let ignored = list_ignored(&entries, is_ignored);
+        index.retain(|(stamp, _)| !ignored.contains(stamp));
         let digests: String = index.into_iter().map(|(_, digest)| digest).collect();
         let digest = format!("sha256:{}", hash(digests.as_bytes()));
         return Ok(HostCopy { directory, digest, entries: entries.len(), bytes, _lock: lock });
@@ -103,6 +111,18 @@ fn list(source: PathBuf, cache: &Path) -> io::Result<Vec<Entry>> {
         Limits::DEFAULT.check_entries(entries.len())?;
     }
     Ok(entries)
+}
+
+/// Returns the stamps of the entries that are ignored, or are in an ignored directory.
+fn list_ignored(entries: &[Entry], is_ignored: fn(&Path) -> bool) -> BTreeSet<&String> {
+    let (mut paths, mut stamps) = (BTreeSet::new(), BTreeSet::new());
+    for Entry { source, stamp, .. } in entries.iter().skip(1) {
+        if source.parent().is_some_and(|parent| paths.contains(parent)) || is_ignored(source) {
+            paths.insert(source.as_path());
+            stamps.insert(stamp);
+        }
+    }
+    stamps
 }
 
 /// Returns an entry's digest from `index`, or `None` if the entry is new or has changed.

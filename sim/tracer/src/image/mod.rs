@@ -211,15 +211,27 @@ impl HostCopy {
     /// The name of the copied file or directory.
     pub const PATH: &str = "source";
 
+    /// Returns the location of a file in the copy that has this [`HostCopy::directory`].
+    #[must_use]
+    pub fn locate(directory: &Path, path: &Path) -> PathBuf {
+        root_of(directory).join(path)
+    }
+
     /// Brings the copy of `source` in the directory `cache` up to date. `owner` is a uid and a gid.
+    /// The digest leaves out the entries below `source` that are `is_ignored`, with their contents.
     ///
     /// # Errors
     /// If a file cannot be read, or `source` exceeds the limits of an image.
-    pub fn load(source: &Path, owner: (u32, u32), cache: &Path) -> io::Result<HostCopy> {
+    pub fn load(
+        source: &Path,
+        owner: (u32, u32),
+        cache: &Path,
+        is_ignored: fn(&Path) -> bool,
+    ) -> io::Result<HostCopy> {
         #[cfg(can_trace)]
-        return host_copy::load(source, owner, cache);
+        return host_copy::load(source, owner, cache, is_ignored);
         #[cfg(not(can_trace))]
-        invalid(format!("{:?} needs Linux on x86-64 or Arm", (source, owner, cache)))
+        invalid(format!("{:?} needs Linux on x86-64 or Arm", (source, owner, cache, is_ignored)))
     }
 }
 

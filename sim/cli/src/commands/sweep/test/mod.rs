@@ -148,8 +148,9 @@ impl Test {
         time_limit: Duration,
         console: &mut Console<'c>,
     ) -> Result<(Vec<Variant<'a>>, Dispatcher<'c>), CliError> {
-        let Tried { experiments, seeds } =
-            self.tried.scenarios.get(&self.scenario).cloned().unwrap_or_default();
+        let tried = self.tried.scenarios.entry(self.scenario.clone()).or_default();
+        tried.check_files();
+        let Tried { experiments, seeds, .. } = tried.clone();
         let selection = Selection {
             only: self.inventory.only.clone(),
             shard: Some((shard.index() - 1, shard.count())),

@@ -6,6 +6,7 @@ use super::write_warning;
 use crate::commands::sweep::experiments::{Dispatcher, Warning};
 use crate::commands::sweep::host::Observer;
 use crate::commands::sweep::same_lines::{self, Lines};
+use squall_config::programs::build::ReadFiles;
 use squall_explore::FinishedRun;
 use squall_explore::repro::{Repro, StoredRepro};
 use squall_explore::sweep::{Finding, OutputDir, Sweep};
@@ -84,6 +85,7 @@ impl Observer for Recorder<'_> {
             tried.seeds = seeds.to_stored();
         }
         drop(state);
+        tried.files = Some(ReadFiles::current());
         dir.record_error(file.write(dir));
     }
 }

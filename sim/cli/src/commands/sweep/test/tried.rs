@@ -2,9 +2,9 @@
 
 use crate::host::exit::CliError;
 use serde::{Deserialize, Serialize};
+use squall_config::programs::build::{ReadFiles, remove_incidentals};
 use squall_engine::digest::FixedHasher;
 use squall_engine::plan::Plan;
-use squall_engine::subject::{PlanKey, ProgramPlan};
 use squall_experiments::History;
 use squall_explore::sweep::{OutputDir, OutputDirError, Shard};
 use squall_explore::{FinishedRun, files};
@@ -27,6 +27,19 @@ pub(super) struct TriedFile {
 pub(super) struct Tried {
     pub(super) experiments: History,
     pub(super) seeds: SeedHistory,
+    /// What the programs have read in the runs that count. Older files lack this.
+    pub(super) files: Option<ReadFiles>,
+}
+
+impl Tried {
+    /// Starts the count again, unless all files that the programs have read are the same.
+    pub(super) fn check_files(&mut self) {
+        ReadFiles::start_recording();
+        if !self.files.as_ref().is_some_and(ReadFiles::resume) {
+            self.experiments.forget_build();
+            self.seeds.programs.clear();
+        }
+    }
 }
 
 impl TriedFile {
@@ -78,7 +91,7 @@ pub(in crate::commands::sweep) struct SeedQueue {
 impl SeedQueue {
     /// `plan` is that of any fixed seed, and identifies the programs.
     pub(super) fn new(mut history: SeedHistory, mut plan: Plan, shard: Shard) -> SeedQueue {
-        ProgramPlan(&mut plan).remove(&[PlanKey::Host, PlanKey::FilesFrom]);
+        remove_incidentals(&mut plan);
         let mut hasher = FixedHasher::new();
         hasher.write(serde_json::json!([plan, env!("CARGO_PKG_VERSION")]).to_string().as_bytes());
         let programs = format!("{:016x}", hasher.finish());
