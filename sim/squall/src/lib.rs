@@ -98,6 +98,8 @@ pub use squall_explore::BoundedCoverage;
 #[doc(hidden)]
 pub use squall_explore::story::{RETRANSMITS, RequestRecord};
 #[doc(hidden)]
+pub use squall_explore::verify::Doubt;
+#[doc(hidden)]
 pub use squall_explore::watchdog::cleanup;
 #[doc(hidden)]
 pub use squall_explore::{RunHandles, code_coverage, console_tap, job, log_line, prefix_cache};

@@ -53,6 +53,25 @@ pub(crate) fn exported_script_shows_the_race_until_it_is_fixed() {
     project.expect(&fixed, 0, &["saw the difference in 0 of 4 races"]);
 }
 
+pub(crate) fn edit_that_only_hides_a_race_is_not_verified() {
+    let scenario = STOCK.replace(", store = 1", "").replace("programs.store", "# programs.store");
+    let project = Project::new("hidden-race", &scenario.replace("stock.py", "likes.py"));
+    let write = |name, text| fs::write(project.0.join(name), text).expect("cannot write");
+    write("likes.py", include_str!("likes.py"));
+    write("edits", "");
+    let search = format!("{FIRST_RACE} 1 --set config.operations.order.read_back=''");
+    let output = project.expect(&search, 1, &["Both were sent at once"]);
+    for (edits, code, text) in [
+        ("locked", 0, "FIXED"),
+        ("constant", 4, "the sequential result has changed: `article/likes` was 2, and is now 1"),
+        ("staggered", 4, "could not hold the requests where they had collided, since no step is"),
+        ("locked unlogged", 4, "since they have no step"),
+    ] {
+        write("edits", edits);
+        project.expect(&format!("verify {}", find_repro(&output)), code, &[text]);
+    }
+}
+
 pub(crate) fn races_at_the_same_lines_of_go_are_shown_together() {
     let scenario = format!("{STOCK}operations.buy.http = 'POST /purchases'\n");
     let project = compile("orders.go", include_str!("orders.go"), &["go", "build"], &scenario);

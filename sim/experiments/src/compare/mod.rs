@@ -1,6 +1,7 @@
 //! Compares a trial with its references.
 
 pub(crate) mod differences;
+pub(crate) mod doubts;
 pub(crate) mod judge;
 pub(crate) mod masks;
 pub(crate) mod polls;

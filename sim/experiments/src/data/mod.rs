@@ -37,5 +37,5 @@ pub use tables::{Row, Table, Tables};
 pub(crate) use text::{child_field, hash, shorten};
 pub(crate) use trial::{ACCEPTED, CallCount, Delay, Hang, Key, Later, State, TOO_MANY_REQUESTS};
 pub use trial::{Class, Panic, Reply, Trial};
-pub(crate) use verdict::RecordedFailure;
 pub use verdict::{ExperimentResult, Failure, FindingKey, Reason, Verdict};
+pub(crate) use verdict::{RecordedFailure, SequentialResult};

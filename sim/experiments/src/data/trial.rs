@@ -192,6 +192,8 @@ pub struct Trial {
     /// The replies to the requests, by client.
     pub(crate) replies: BTreeMap<u32, Reply>,
     pub(crate) steps: Vec<Step>,
+    /// The time from the first request to the last reply. References lack it.
+    pub(crate) duration: Span,
     /// The node at which the hold or the fault took place.
     pub(crate) reached: Option<String>,
     pub(crate) state: State,

@@ -1,11 +1,12 @@
 //! The result of a comparison.
 
-use super::{Discovery, Trial};
+use super::{Discovery, Order, Trial};
 use serde::{Deserialize, Serialize};
 use squall_config::programs::is_default;
 use squall_engine::ids::EventId;
 use squall_engine::scenario::Waiver;
 use squall_engine::sim::Comparison;
+use squall_engine::units::Span;
 
 #[derive(Clone, Debug, Default)]
 pub struct Verdict {
@@ -31,6 +32,8 @@ pub struct ExperimentResult {
     /// All fields that differ, the cause's first.
     pub(crate) fields: Vec<String>,
     pub(crate) is_effective: bool,
+    /// Why a pass of a repro's own schedule and of its variants would not show a fix.
+    pub(crate) doubt: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -84,6 +87,23 @@ pub(crate) struct RecordedFailure {
     /// What the rules excused even in the failing run.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) excused: Vec<String>,
+    /// What the requests gave when they were sent one at a time, unless that varied.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) sequential: Option<SequentialResult>,
+    /// How long two simultaneous requests took, if they collided at none of their steps.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) collided_within: Option<Span>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SequentialResult {
+    pub(crate) order: Order,
+    /// A hash of the values of the failure's field. Without a field, the number of successful
+    /// requests is the only value.
+    pub(crate) hash: String,
+    /// The start of those values, for messages.
+    pub(crate) excerpt: String,
 }
 
 impl ExperimentResult {

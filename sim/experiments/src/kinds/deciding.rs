@@ -1,6 +1,7 @@
 //! Decides an experiment by the rules of its kind.
 
 use super::{Kind, Role, hangs, panics};
+use crate::compare::doubts;
 use crate::compare::judge::{Allowed, Judge, Nearest, Reading};
 use crate::compare::polls::remove_polls;
 use crate::compare::rows::RowJudge;
@@ -87,6 +88,7 @@ fn decide_reading(
     }
     if let Some(recorded) = recorded {
         recorded.review(&judge, trial, &mut verdict);
+        verdict.result.doubt = recorded.find_doubt(&judge, trial)?;
     }
     if verdict.failure.is_some() && verdict.comparison.details.is_empty() && !trial.steps.is_empty()
     {
@@ -206,7 +208,8 @@ fn decide(
         verdict.result.failure =
             Some(RecordedFailure::new(reason, excused).with_field(judge, nearest));
         let describe = |located: &Trial| kind.describe(&judge.experiment, located);
-        judge.report(&allowed, trial, reason, nearest, &describe, verdict)
+        judge.report(&allowed, trial, reason, nearest, &describe, verdict)?;
+        doubts::record(judge, trial, &nearest.order, verdict)
     };
     if nearest.differences.is_empty() {
         verdict.comparison.excused = kind.list_excused(judge, trial, &nearest.reference)?;

@@ -2,12 +2,13 @@
 
 use super::{Role, replicas};
 use crate::compare::masks::Masks;
-use crate::data::{Experiment, Trial};
+use crate::data::{Call, Experiment, Trial};
 use crate::run::caller::Caller;
 use crate::run::script::{DEFAULT_WAIT, Script, ScriptCaller};
 use crate::run::system::System;
 use squall_config::programs::Config;
 use squall_engine::units::Span;
+use std::cell::Cell;
 
 /// What a run does after its workload.
 pub struct Task {
@@ -39,7 +40,16 @@ pub fn run_script(task: &Task, system: &mut dyn System) -> Trial {
         let result = match experiment.schedule.role() {
             Role::Reference(variation) => variation.run(&mut script, &mut trial),
             Role::Compared(kind) => {
-                script.run(&|caller, calls| kind.perform(caller, calls), &mut trial)
+                let duration = Cell::new(Span::ZERO);
+                let perform = |caller: &mut ScriptCaller<'_>, calls: &[Call]| {
+                    let started = caller.system.now();
+                    let performance = kind.perform(caller, calls);
+                    duration.set(caller.system.now() - started);
+                    performance
+                };
+                let result = script.run(&perform, &mut trial);
+                trial.duration = duration.get();
+                result
             }
             Role::Standalone(kind) => kind.run(&mut script, &mut trial),
         };

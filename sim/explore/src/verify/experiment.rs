@@ -2,10 +2,17 @@
 //! held or killed, so every such point is tried, and no failure rate is needed.
 
 use super::{FailedRun, Verdict, Verification};
+use crate::annex::Annex;
+use crate::captured_values::CapturedValues;
 use crate::repro::StoredRepro;
 use crate::{Executor, RunHandles};
 use squall_engine::run::Ending;
 use squall_engine::subject::{PlanError, PlanKey, ProgramPlan};
+
+/// Why passes of all variants would not show a fix. `vary_experiment` leaves this in the
+/// `experiment_result` of its handles.
+#[derive(Debug)]
+pub struct Doubt(pub Option<String>);
 
 pub(crate) fn is_experiment(repro: &StoredRepro) -> bool {
     ProgramPlan(&repro.plan).has(PlanKey::Experiment)
@@ -23,10 +30,12 @@ pub(super) fn verify(
         operations.ok_or_else(|| PlanError("this protocol has no experiments".into()))?;
     let handles = RunHandles::with_new_cache();
     let (previous, mut error) = (executor.replace_handles(handles.clone()), None);
+    let mut annex = Annex::default();
     let mut vacuity = "no experiment has run".to_string();
     operations.vary_experiment(&repro.plan, repro.cause.as_deref(), &handles, &mut |plan| {
         let run = executor.run_without_history(plan, None).map_err(|it| error = Some(it)).ok()?;
         let outcome = run.report.outcome.clone();
+        annex = Annex::of(&outcome.stats);
         result.runs += 1;
         result.verdict = match &outcome.ending {
             Ending::Passed => {
@@ -52,6 +61,15 @@ pub(super) fn verify(
     executor.replace_handles(previous);
     if result.verdict == Verdict::Fixed && result.passed == 0 {
         result.verdict = Verdict::Vacuous(vacuity);
+    }
+    if matches!(result.verdict, Verdict::Fixed | Verdict::Vacuous(_))
+        && let Some(Doubt(Some(reason))) = handles.experiment_result.take()
+    {
+        let reason = CapturedValues::new(&annex.captured).hide(&reason);
+        result.verdict = Verdict::Vacuous(match result.verdict {
+            Verdict::Vacuous(vacuity) => format!("{vacuity}; {reason}"),
+            _ => reason,
+        });
     }
     error.map_or(Ok(result), Err)
 }

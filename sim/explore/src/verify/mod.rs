@@ -8,6 +8,7 @@ mod experiment;
 mod measure;
 mod variants;
 
+pub use experiment::Doubt;
 pub(crate) use experiment::is_experiment;
 pub(crate) use measure::recheck;
 pub use measure::{Recheck, measure, needs_measuring};

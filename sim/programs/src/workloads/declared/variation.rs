@@ -107,10 +107,11 @@ impl DeclaredOperations for Variation {
         handles: &squall::RunHandles,
         run: &mut dyn FnMut(Plan) -> Option<Outcome>,
     ) {
-        squall_experiments::vary(plan, field, &mut |plan| {
+        let doubt = squall_experiments::vary(plan, field, &mut |plan| {
             run(plan)?;
             handles.experiment_result.take()
         });
+        handles.experiment_result.store(squall::Doubt(doubt));
     }
 
     fn derive(
