@@ -22,6 +22,9 @@ pub(crate) fn recording_of_pages_finds_a_duplicate_and_the_fix_passes() {
     let sweep = "sweep it.toml --api wiki.har --strategy pairs --jobs 1 --stop-after 1 --no-shrink";
     let texts = ["3 of 3 operations", "post-pages+post-pages", "status 302 and status 200"];
     project.expect(sweep, 1, &texts);
+    let trial = fs::read_to_string(project.0.join("squall-out/trial.json")).expect("a trial");
+    assert!(!trial.contains(PASSWORD), "{trial}");
+    project.expect(sweep, 1, &["reusing the trial", texts[2]]);
     let fixed = format!("{sweep} --set config.programs.wiki.environment.FIXED='1'");
     project.expect(&fixed, 0, &["get-pages/input/csrf"]);
 }

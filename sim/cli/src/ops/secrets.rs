@@ -14,13 +14,14 @@ use std::sync::Once;
 
 const HIDDEN: &str = "(hidden)";
 /// The keys whose values can be or contain variables, inline files, commands or headers.
-const PRIVATE_KEYS: [&str; 14] = [
+const PRIVATE_KEYS: [&str; 15] = [
     "config.programs",
     "config.environment",
     "config.files",
     "config.command",
     "config.operations",
     "config.session",
+    "config.compare.rows",
     "config.protos",
     "config.setup",
     "config.drivers",
@@ -66,6 +67,9 @@ pub(crate) fn hide_in_summary(summary: &Summary) -> Summary {
 /// Hides what the logins of a run have captured, in its recording and its explanation.
 pub(crate) fn hide_captured_values(recording: &mut Recording, findings: Option<&mut Findings>) {
     let captured = recording.hide_captured_values();
+    if let Some(experiment) = recording.header.plan.config.get_mut(PlanKey::Experiment.name()) {
+        captured.hide_in_json(experiment);
+    }
     let Some(findings) = findings else { return };
     let sentences = findings.steps.iter_mut().map(|step| &mut step.sentence);
     let parts = findings.parts.iter_mut().flat_map(|part| [&mut part.what, &mut part.without]);
@@ -85,6 +89,9 @@ pub(crate) fn hide_in_plan(plan: &mut Plan) {
         if is_private(&format!("config.{key}"), "") || key == PlanKey::Host.name() {
             *value = HIDDEN.into();
         }
+    }
+    if let Some(urls) = plan.config.pointer_mut("/compare/rows") {
+        *urls = HIDDEN.into();
     }
     hide_in_varied(&mut plan.varied);
     plan.checks.set_requests(vec![HIDDEN.to_string(); plan.checks.requests().len()]);
@@ -115,6 +122,7 @@ mod tests {
             "config.programs.web.environment.TOKEN=hunter2",
             "config = { programs.web.files.key = 'hunter2' }",
             "faults=[{ restart.config.programs.web.environment.A = 'hunter2' }]",
+            "config.compare.rows=['postgres://ann:hunter2@db']",
             "checks.requests+=\"GET web/ -H 'Cookie: hunter2'\"",
         ] {
             assert!(!hide_in_override(set).contains("hunter2"), "{set}");

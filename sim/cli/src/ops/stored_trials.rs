@@ -30,6 +30,10 @@ impl StoredTrials {
 
     pub(crate) fn write(&self, scenario: &str, state: &Value) -> Result<(), String> {
         let mut all = self.read_all();
+        // An older trial, which lacks `files`, is never reused and may have passwords.
+        if let Some(trials) = all.as_object_mut() {
+            trials.retain(|_, trial| trial.get("files").is_some());
+        }
         all[scenario].clone_from(state);
         if let Some(directory) = self.0.parent() {
             let created = std::fs::create_dir_all(directory);

@@ -5,6 +5,7 @@ pub mod build;
 mod code_points;
 mod commands;
 mod compare;
+pub mod credentials;
 mod database_url;
 pub mod environment;
 mod need;

@@ -17,6 +17,9 @@ const PREFIX: &str = "\0annex ";
 pub struct Annex {
     pub comparisons: Comparisons,
     pub captured: VecSet<String>,
+    /// The values in `captured` that may also name a route or a field, such as `admin`.
+    #[serde(skip_serializing_if = "VecSet::is_empty")]
+    pub words: VecSet<String>,
 }
 
 /// The comparisons of a run by name, such as `read-back of create`. Repros store these names, so

@@ -65,7 +65,7 @@ pub(super) fn verify(
     if matches!(result.verdict, Verdict::Fixed | Verdict::Vacuous(_))
         && let Some(Doubt(Some(reason))) = handles.experiment_result.take()
     {
-        let reason = CapturedValues::new(&annex.captured).hide(&reason);
+        let reason = CapturedValues::new(&annex).hide(&reason);
         result.verdict = Verdict::Vacuous(match result.verdict {
             Verdict::Vacuous(vacuity) => format!("{vacuity}; {reason}"),
             _ => reason,

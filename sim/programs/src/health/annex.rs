@@ -30,7 +30,7 @@ impl PendingAnnex {
     pub(super) fn new(run: &Run) -> PendingAnnex {
         let mut pending = PendingAnnex::default();
         if let Some(declared) = &run.cluster().declared {
-            pending.annex.captured = declared.login_values();
+            pending.annex = declared.secrets.borrow().to_annex();
         }
         pending
     }
@@ -87,7 +87,7 @@ impl PendingAnnex {
                 comparisons.violated.insert(comparison);
             }
         }
-        CapturedValues::new(&self.annex.captured).hide_in_outcome(outcome);
+        CapturedValues::new(&self.annex).hide_in_outcome(outcome);
         self.annex.store_in(&mut outcome.stats);
     }
 

@@ -7,9 +7,10 @@ use crate::config::{Client, Config};
 use crate::experiments::Booted;
 use crate::host::{Epilogue, ProgramHost, ProgramProtocol};
 use crate::server::Programs;
-use crate::workloads::declared::{Codec, Rounds};
+use crate::workloads::declared::{Codec, Rounds, Secrets};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use squall::captured_values::CapturedValues;
 use squall::engine::digest::FixedHasher;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::{Document, ScenarioError};
@@ -35,7 +36,33 @@ struct StoredTrial {
     files: ReadFiles,
     #[serde(default)]
     account: Account,
-    stage: Stage,
+    /// A [`Stage`] without its secrets, because CI systems cache the file.
+    stage: Value,
+}
+
+impl StoredTrial {
+    fn read_stage(&self, secrets: &Secrets) -> Option<Stage> {
+        let mut stage = self.stage.clone();
+        secrets.put_back(&mut stage);
+        Stage::deserialize(stage).ok()
+    }
+
+    /// Returns the result of a finished trial.
+    fn to_derivation(&self, secrets: &Secrets) -> Option<Derivation> {
+        let Stage::Finished { config, report, described, failing, crashes } =
+            self.read_stage(secrets)?
+        else {
+            return None;
+        };
+        let mut derivation = Derivation::default();
+        derivation.config = config;
+        derivation.report = report;
+        derivation.described = described;
+        derivation.failing_writes = failing;
+        derivation.crashes = crashes;
+        derivation.state = json!(self);
+        Some(derivation)
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -89,10 +116,16 @@ fn identify_inputs(
 fn to_derivation(
     trial: &ApiTrial<'_>,
     inputs: String,
+    secrets: &Secrets,
     account: Account,
     was_stopped: bool,
 ) -> Derivation {
     let mut derivation = trial.to_derivation();
+    let hidden = CapturedValues::new(&secrets.to_annex());
+    derivation.report.iter_mut().for_each(|line| *line = hidden.hide(line));
+    for crash in &mut derivation.crashes {
+        crash["sentence"] = hidden.hide(crash["sentence"].as_str().unwrap_or_default()).into();
+    }
     let stage = if was_stopped {
         Stage::Unfinished(trial.progress().clone().into())
     } else {
@@ -104,6 +137,8 @@ fn to_derivation(
             crashes: derivation.crashes.clone(),
         }
     };
+    let mut stage = json!(stage);
+    secrets.take_out(&mut stage);
     derivation.state = json!(StoredTrial { inputs, files: ReadFiles::current(), account, stage });
     derivation.was_stopped = was_stopped;
     derivation
@@ -137,24 +172,19 @@ pub(crate) fn derive(
     let plans = [&plan].into_iter().chain(tests.iter().map(|(_, plan)| plan));
     let inputs = identify_inputs(&Vec::from_iter(plans), &table, &codec, descriptions, &recorded);
     ReadFiles::start_recording();
-    let mut stored = StoredTrial::deserialize(earlier)
+    let stored = StoredTrial::deserialize(earlier)
         .ok()
         .filter(|stored| stored.inputs == inputs && stored.files.resume());
-    let finished = stored.take_if(|stored| matches!(stored.stage, Stage::Finished { .. }));
-    if let Some(Stage::Finished { config, report, described, failing, crashes }) =
-        finished.map(|own| own.stage)
+    if let Some(stored) = &stored
+        && !Secrets::are_taken_out(&stored.stage)
+        && let Some(derivation) = stored.to_derivation(&Secrets::default())
     {
-        let mut derivation = Derivation::default();
-        derivation.config = config;
-        derivation.report = report;
-        derivation.described = described;
-        derivation.failing_writes = failing;
-        derivation.crashes = crashes;
-        derivation.state = earlier.clone();
         return Ok(derivation);
     }
-    // Each call makes some progress, however late it is.
-    _ = on_progress(0, 0);
+    // This announces the first boot. Each call makes some progress, however late it is.
+    if !tests.is_empty() {
+        _ = on_progress(0, 0);
+    }
     for (test, plan) in &tests {
         let exchanges = recordings::record_test(*test, &config, plan, options);
         recorded.push(exchanges.map_err(|error| super::plan_error(document.name(), error.0))?);
@@ -162,11 +192,16 @@ pub(crate) fn derive(
     let recording = (!recorded.is_empty()).then(|| Recording::new(recorded, &config));
     let recording = recording.transpose().map_err(locate)?;
     let overrides = &table["operations"];
-    Setting { document, options, plan, directory, overrides, inputs, recording }.try_accounts(
-        &config,
-        stored,
-        on_progress,
-    )
+    let configure = |recording: &Recording| recording.configure(&config, overrides, Account::New);
+    let secrets = Secrets::new(recording.as_ref().map(configure).as_ref().unwrap_or(&config));
+    if let Some(derivation) = stored.as_ref().and_then(|stored| stored.to_derivation(&secrets)) {
+        return Ok(derivation);
+    }
+    if tests.is_empty() {
+        _ = on_progress(0, 0);
+    }
+    Setting { document, options, plan, directory, overrides, inputs, recording, secrets }
+        .try_accounts(&config, stored, on_progress)
 }
 
 /// What all boots of a trial have in common.
@@ -178,6 +213,7 @@ struct Setting<'a, 'o> {
     overrides: &'a Value,
     inputs: String,
     recording: Option<Recording>,
+    secrets: Secrets,
 }
 
 impl Setting<'_, '_> {
@@ -192,10 +228,10 @@ impl Setting<'_, '_> {
         stored: Option<StoredTrial>,
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Derivation, ScenarioError> {
+        let stored =
+            stored.and_then(|trial| Some((trial.account, trial.read_stage(&self.secrets)?)));
         let (accounts, mut progress) = match (stored, &self.recording) {
-            (Some(StoredTrial { account, stage: Stage::Unfinished(progress), .. }), _) => {
-                (vec![account], *progress)
-            }
+            (Some((account, Stage::Unfinished(progress))), _) => (vec![account], *progress),
             (_, Some(recording)) => (recording.list_accounts(), Progress::default()),
             (_, None) => (vec![Account::Recorded], Progress::default()),
         };
@@ -223,7 +259,13 @@ impl Setting<'_, '_> {
                     );
                 }
             };
-            return Ok(to_derivation(&trial, self.inputs.clone(), account, was_stopped));
+            return Ok(to_derivation(
+                &trial,
+                self.inputs.clone(),
+                &self.secrets,
+                account,
+                was_stopped,
+            ));
         }
         let failed = self.recording.as_ref().zip(first_problem);
         let (recording, problem) = failed.expect("only a recorded login has several tries");

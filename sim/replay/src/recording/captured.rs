@@ -10,7 +10,7 @@ impl Recording {
     /// This must precede [`Recording::shorten_names`], which discards the list of values.
     #[doc(hidden)]
     pub fn hide_captured_values(&mut self) -> CapturedValues {
-        let values = CapturedValues::new(&Annex::of(&self.outcome.stats).captured);
+        let values = CapturedValues::new(&Annex::of(&self.outcome.stats));
         if values.is_empty() {
             return values;
         }

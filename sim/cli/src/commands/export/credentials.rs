@@ -1,13 +1,12 @@
 //! Replaces the credentials in a recipe by placeholders, whose values come from the environment.
 
 use serde_json::Value;
-use squall_config::programs::{Declaration, expand};
+use squall_config::programs::credentials::{has_placeholder, is_public_header, replace_members};
+use squall_config::programs::{Declaration, percent_encode};
 use squall_experiments::recipe::{Recipe, RecipeRequest, Source};
-use std::collections::BTreeMap;
+use squall_explore::captured_values::CapturedValues;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The beginnings of the names of headers that carry no credentials.
-const PUBLIC_HEADERS: [&str; 8] =
-    ["accept", "content-", "hx-", "if-", "origin", "referer", "user-agent", "x-requested-with"];
 /// The fields of a login that only select how it works.
 const PUBLIC_FIELDS: [&str; 6] =
     ["grant_type", "scope", "operationname", "action", "submit", "remember"];
@@ -20,10 +19,6 @@ struct Extractor {
     variables: Credentials,
     /// The placeholder of each value that has been replaced.
     names: BTreeMap<String, String>,
-}
-
-fn has_placeholder(template: &str) -> bool {
-    expand(template, &mut |_| "\0".to_string()).contains('\0')
 }
 
 fn to_variable(name: &str) -> String {
@@ -47,8 +42,7 @@ impl Extractor {
 
     fn replace_headers(&mut self, headers: &mut BTreeMap<String, String>) {
         for (name, value) in headers {
-            let is_public = PUBLIC_HEADERS.iter().any(|own| name.to_lowercase().starts_with(own));
-            if !is_public && !has_placeholder(value) {
+            if !is_public_header(name) && !has_placeholder(value) {
                 *value = self.replace(name, value);
             }
         }
@@ -70,17 +64,28 @@ impl Extractor {
         Vec::from_iter(text.split('&').map(replace)).join("&")
     }
 
-    /// Replaces the strings that are values of members in a template. It need not be valid JSON.
-    fn replace_members(&mut self, template: &str) -> String {
-        // JSON escapes these characters, so no template has them.
-        let marked = template.replace("\\\\", "\u{1}").replace("\\\"", "\u{2}");
-        let mut pieces = Vec::from_iter(marked.split('"').map(String::from));
-        for index in (3..pieces.len()).step_by(2) {
-            if pieces[index - 1].trim() == ":" {
-                pieces[index] = self.replace_field(&pieces[index - 2], &pieces[index]);
+    /// Replaces the `secrets` that a request repeats outside the login and the headers.
+    fn replace_repeated(&mut self, request: &mut RecipeRequest, secrets: &BTreeSet<String>) {
+        let Declaration { http, body, .. } = &mut request.declaration;
+        for template in http.iter_mut().chain(body) {
+            for (name, source) in &request.args {
+                if let Source::Constant(Value::String(value)) = source
+                    && secrets.contains(value)
+                {
+                    *template = template.replace(&format!("{{{name}}}"), value);
+                }
+            }
+            for secret in secrets {
+                for text in [secret.clone(), percent_encode(secret)] {
+                    if template.contains(&text) {
+                        *template = template.replace(&text, &self.replace("secret", secret));
+                    }
+                }
             }
         }
-        pieces.join("\"").replace('\u{1}', "\\\\").replace('\u{2}', "\\\"")
+        request.args.retain(|_, source| {
+            !matches!(source, Source::Constant(Value::String(value)) if secrets.contains(value))
+        });
     }
 
     fn replace_in_login(&mut self, step: &mut RecipeRequest) {
@@ -89,7 +94,9 @@ impl Extractor {
             *http = Some(format!("{path}?{}", self.replace_pairs(query)));
         }
         *body = body.take().map(|body| match body.trim_start().chars().next() {
-            Some('{' | '[') if body.contains('"') => self.replace_members(&body),
+            Some('{' | '[') if body.contains('"') => {
+                replace_members(&body, &mut |name, value| self.replace_field(name, value))
+            }
             _ if body.contains('=') && !body.contains('\n') => self.replace_pairs(&body),
             _ => self.replace_field("login", &body),
         });
@@ -108,10 +115,15 @@ impl Extractor {
 
 /// Takes out `session.secrets`, the headers that a user has written, and the texts of the login.
 /// Also makes the requests independent of the host to which they were first sent.
-pub(super) fn extract(recipe: &mut Recipe) -> Credentials {
+pub(super) fn extract(recipe: &mut Recipe, hidden: &CapturedValues) -> Credentials {
+    let mut secrets = &recipe.config.list_keys() | &recipe.config.list_passwords();
+    secrets.retain(|secret| hidden.is_distinctive(secret));
     let mut extractor = Extractor::default();
     if let Some(session) = &mut recipe.config.session {
-        for name in std::mem::take(&mut session.secrets).into_keys() {
+        for (name, value) in std::mem::take(&mut session.secrets) {
+            if secrets.contains(&value) {
+                extractor.names.insert(value, name.clone());
+            }
             extractor.variables.insert(name.clone(), to_variable(&name));
         }
         extractor.replace_headers(&mut session.headers);
@@ -125,6 +137,7 @@ pub(super) fn extract(recipe: &mut Recipe) -> Credentials {
         }
     }
     for request in [login, setup, requests, reads, later].into_iter().flatten() {
+        extractor.replace_repeated(request, &secrets);
         let Declaration { headers, derived, .. } = &mut request.declaration;
         headers.retain(|name, _| !name.eq_ignore_ascii_case("host"));
         for (_, origin) in

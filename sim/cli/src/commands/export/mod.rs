@@ -14,6 +14,7 @@ use crate::ops::recording::{LoadedRun, load_run, resolve_event_id};
 use crate::options::{SourceArgs, heading};
 use clap::ValueEnum;
 use squall_experiments::recipe::Recipe;
+use squall_explore::captured_values::CapturedValues;
 use squall_replay::{Format, Recording};
 use std::io::Write;
 
@@ -70,7 +71,7 @@ pub(crate) fn export(
     if is_finding && options.at.is_some() {
         return Err(CliError::Usage("--at applies only to formats that have events".to_string()));
     }
-    recording.hide_captured_values();
+    let hidden = recording.hide_captured_values();
     // For real programs, default to the story's focus event instead of the violation. An outage
     // becomes a violation only when its time limit expires, long after its cause.
     let subject = catalogue.subject(&recording.header.plan.scenario.protocol);
@@ -82,7 +83,7 @@ pub(crate) fn export(
     };
     let format = match options.format {
         ExportFormat::Markdown | ExportFormat::Python => {
-            return export_finding(&recording, options, console);
+            return export_finding(&recording, &hidden, options, console);
         }
         ExportFormat::Jsonl => Format::JsonLines,
         ExportFormat::Shiviz => Format::Shiviz,
@@ -102,6 +103,7 @@ pub(crate) fn export(
 
 fn export_finding(
     recording: &Recording,
+    hidden: &CapturedValues,
     options: &ExportArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
@@ -114,7 +116,8 @@ fn export_finding(
     let comparison = recording.outcome.stats.observations().comparison.unwrap_or_default();
     let field = comparison.differences.first().map(|[field, ..]| field.as_str());
     let mut recipe = Recipe::of_plan(&recording.header.plan, field);
-    let credentials = recipe.as_mut().map(credentials::extract).unwrap_or_default();
+    let credentials =
+        recipe.as_mut().map(|recipe| credentials::extract(recipe, hidden)).unwrap_or_default();
     let paths = HostPaths::new(console).with_inputs([recording.header.plan.name.as_str()]);
     if options.format == ExportFormat::Markdown {
         let recipe = recipe.as_ref().map(|recipe| (recipe, &credentials));

@@ -11,7 +11,7 @@ pub(super) fn escape_json(value: &Value) -> String {
     if value.is_string() { text[1..text.len() - 1].to_string() } else { text }
 }
 
-fn escape_xml(value: &Value) -> String {
+pub(super) fn escape_xml(value: &Value) -> String {
     let entities =
         [('&', "&amp;"), ('<', "&lt;"), ('>', "&gt;"), ('"', "&quot;"), ('\'', "&apos;")];
     entities.into_iter().fold(plain_text(value), |text, (char, entity)| text.replace(char, entity))

@@ -22,6 +22,7 @@ mod resources;
 mod responses;
 mod results;
 mod routes;
+mod secrets;
 mod sessions;
 mod settings;
 mod source;
@@ -35,6 +36,7 @@ pub(crate) use comparisons::{FaultTimes, name_recovery};
 pub(crate) use generator::example_value;
 pub(crate) use read_backs::Loss;
 pub(crate) use recovery::Rounds;
+pub(crate) use secrets::Secrets;
 pub(crate) use sessions::SessionState;
 pub(crate) use settings::{
     apply_defaults, validate, validate_plan, with_default_clients, with_inline_protos,
@@ -48,7 +50,7 @@ use crate::config::{Client, Config, Declarations};
 use attempts::Journal;
 use squall::engine::plan::Plan;
 use squall::prelude::{Span, Time};
-use squall::sorted::{VecMap, VecSet};
+use squall::sorted::VecMap;
 use std::cell::{Cell, RefCell};
 
 /// The declared operations of one run.
@@ -75,9 +77,7 @@ pub(crate) struct DeclaredWorkload {
     /// Whether the checks allow the tries of recovery, before which writes are awaited.
     has_tries: bool,
     sessions: RefCell<VecMap<u32, SessionState>>,
-    /// The session's secrets, every value that a login has captured, and every cookie that it has
-    /// set.
-    login_values: RefCell<VecSet<String>>,
+    pub(crate) secrets: RefCell<Secrets>,
     pub(crate) read_backs: RefCell<read_backs::ReadBacks>,
     pub(crate) journal: RefCell<Journal>,
     schedule: RefCell<recovery::Schedule>,
@@ -99,7 +99,7 @@ impl DeclaredWorkload {
         let enabled = enabled.filter(|(_, name)| !config.is_session_step(name));
         let codec = Codec::new(&config, "".as_ref()).expect("`protos` has been validated");
         Some(DeclaredWorkload {
-            login_values: RefCell::new(sessions::list_secrets(codec.session.as_ref())),
+            secrets: RefCell::new(Secrets::new(&config)),
             codec: Codec {
                 encodes_strictly: rules.encodes_strictly(),
                 has_browser_sessions: rules.has_browser_sessions(),

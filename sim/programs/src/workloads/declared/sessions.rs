@@ -5,14 +5,12 @@
 //! needs.
 
 use super::DeclaredWorkload;
-use super::body::escape_json;
 use super::call::Args;
 use super::cookies::CookieJar;
 use crate::client::http::Response;
 use crate::config::{ACCOUNT, Capture, Declaration, Declarations, Session};
-use crate::config::{expand, percent_encode, plain_text};
+use crate::config::{expand, plain_text};
 use serde_json::Value;
-use squall::sorted::VecSet;
 use std::cell::RefMut;
 
 /// The step between the account numbers of one session. It exceeds the number of clients.
@@ -30,15 +28,6 @@ pub(crate) struct SessionState {
     current: Option<(u64, usize)>,
     /// Why the latest step failed.
     pub(super) error: Option<String>,
-}
-
-/// Returns the texts in which a session's secrets can occur in a request.
-pub(super) fn list_secrets(session: Option<&Session>) -> VecSet<String> {
-    let secrets = session.into_iter().flat_map(|session| session.secrets.values());
-    let encode = |secret: &String| {
-        [secret.clone(), percent_encode(secret), escape_json(&secret.as_str().into())]
-    };
-    secrets.flat_map(encode).collect()
 }
 
 impl SessionState {
@@ -211,12 +200,8 @@ impl DeclaredWorkload {
         let names = steps.flat_map(|step| self.declarations[step].capture.keys());
         let values = names.filter_map(|name| state.values.get(name)).map(plain_text);
         for value in values.chain(state.cookies.values().cloned()) {
-            self.login_values.borrow_mut().extend([percent_encode(&value), value]);
+            self.secrets.borrow_mut().add(&value);
         }
-    }
-
-    pub(crate) fn login_values(&self) -> VecSet<String> {
-        self.login_values.borrow().clone()
     }
 
     /// Advances a session if the call `id`, which has succeeded, is its current step.
