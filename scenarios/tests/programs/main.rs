@@ -143,6 +143,7 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         verdicts::captured_values_stay_out_of_reports_and_exports,
         findings::exported_script_shows_the_race_until_it_is_fixed,
         findings::edit_that_only_hides_a_race_is_not_verified,
+        findings::exports_hide_and_encode_credentials_and_read_gzip,
         findings::race_in_c_has_the_lines_of_its_debug_information,
         test_command::test_repeats_its_findings_and_has_a_baseline,
         test_command::warning_of_a_shard_has_a_repro_after_the_merge,

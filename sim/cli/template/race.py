@@ -19,6 +19,7 @@ import sys
 import time
 import urllib.parse
 import urllib.request  # only: uploads
+import zlib
 from collections import Counter  # only: pair
 from dataclasses import dataclass, field
 from html.parser import HTMLParser  # only: pages
@@ -148,6 +149,13 @@ def fill(template: str, values: dict[str, Any], content_type: str = "") -> str:
         return plain(value) if parse_json(plain(value)) is not None else json.dumps(value)
 
     return re.sub(r"\{([A-Za-z][\w-]*)\}", replace, template)
+
+
+def decompress(body: bytes, encoding: str) -> bytes:
+    if not body or encoding.lower() not in ("gzip", "x-gzip", "deflate"):
+        return body
+    # Adding 32 accepts the headers of both gzip and zlib.
+    return zlib.decompress(body, zlib.MAX_WBITS + 32)
 
 
 def parse_json(text: str) -> Any:
@@ -331,6 +339,8 @@ class Call:
         for name, template in {**SESSION_HEADERS, **request.headers}.items():
             if all(own in values for own in re.findall(r"\{(?!brace)([\w-]+)\}", template)):
                 self.headers[name.title()] = fill(template, values)
+        if "Accept-Encoding" in self.headers:
+            self.headers["Accept-Encoding"] = "gzip"
         self.body = None
         if request.body is not None:
             content_type = self.headers.setdefault("Content-Type", "application/json").lower()
@@ -355,7 +365,8 @@ class Call:
         response = self.response
         try:
             received = self.connection.getresponse()
-            response.text = received.read().decode(errors="replace")
+            body = decompress(received.read(), received.getheader("Content-Encoding", ""))
+            response.text = body.decode(errors="replace")
         except (OSError, http.client.HTTPException):
             response.status = 0
             return

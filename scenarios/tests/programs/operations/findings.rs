@@ -53,22 +53,58 @@ pub(crate) fn exported_script_shows_the_race_until_it_is_fixed() {
     project.expect(&fixed, 0, &["saw the difference in 0 of 4 races"]);
 }
 
-pub(crate) fn edit_that_only_hides_a_race_is_not_verified() {
+/// Returns a project with `likes.py` and these further keys of `config`, and the repro of its race.
+fn find_lost_like(name: &str, config: &str) -> (Project, String) {
     let scenario = STOCK.replace(", store = 1", "").replace("programs.store", "# programs.store");
-    let project = Project::new("hidden-race", &scenario.replace("stock.py", "likes.py"));
-    let write = |name, text| fs::write(project.0.join(name), text).expect("cannot write");
-    write("likes.py", include_str!("likes.py"));
-    write("edits", "");
+    let project = Project::new(name, &(scenario.replace("stock.py", "likes.py") + config));
+    for (file, text) in [("likes.py", include_str!("likes.py")), ("edits", "")] {
+        fs::write(project.0.join(file), text).expect("cannot write the server");
+    }
     let search = format!("{FIRST_RACE} 1 --set config.operations.order.read_back=''");
-    let output = project.expect(&search, 1, &["Both were sent at once"]);
+    let repro = find_repro(&project.expect(&search, 1, &["Both were sent at once"])).to_string();
+    (project, repro)
+}
+
+pub(crate) fn exports_hide_and_encode_credentials_and_read_gzip() {
+    let config = r#"session = { login = ['login'], secrets.password = 'article' }
+        operations.login.http = 'GET /login?password={password}'
+        operations.order.headers.Authorization = 'Bearer key-5150-abcd'
+        operations.order.body = '{"key": "key-5150-abcd"}'
+    "#;
+    let (project, repro) = find_lost_like("credentials", config);
+    let trace = repro.replace(".json", ".trace");
+    let texts = [
+        "`GET /article` has 1",
+        r#"TEST_PASSWORD_in_url=$(printf %s "$TEST_PASSWORD" | jq -Rrs @uri)"#,
+        "/login?password=${TEST_PASSWORD_in_url}",
+        "$TEST_SECRET_in_json",
+    ];
+    let export = |format, texts| {
+        let text = project.expect(&format!("export {trace} --format {format}"), 0, texts);
+        assert!(!text.contains("5150") && !text.contains("=article"), "{text}");
+        text
+    };
+    export("markdown", &texts);
+    export("jsonl", &["(hidden)"]);
+    fs::write(project.0.join("race.py"), export("python", &[])).expect("cannot write the script");
+    let check = "--set config.final_checks=[{name='race',on='shop',command=\
+                 ['python3','-S','race.py','http://shop:8080','--tries','1']}] \
+                 --set config.programs.shop.environment=\
+                 {TEST_PASSWORD='a',TEST_SECRET='b',TEST_AUTHORIZATION='c'}";
+    let run = format!("run it.toml --seed 1 --logs --set workload.operations=2 {check}");
+    project.expect(&run, 1, &["saw the difference in 1 of 1 races"]);
+}
+
+pub(crate) fn edit_that_only_hides_a_race_is_not_verified() {
+    let (project, repro) = find_lost_like("hidden-race", "");
     for (edits, code, text) in [
         ("locked", 0, "FIXED"),
         ("constant", 4, "the sequential result has changed: `article/likes` was 2, and is now 1"),
         ("staggered", 4, "could not hold the requests where they had collided, since no step is"),
         ("locked unlogged", 4, "since they have no step"),
     ] {
-        write("edits", edits);
-        project.expect(&format!("verify {}", find_repro(&output)), code, &[text]);
+        fs::write(project.0.join("edits"), edits).expect("cannot write the edits");
+        project.expect(&format!("verify {repro}"), code, &[text]);
     }
 }
 

@@ -1,5 +1,6 @@
 """A counter in memory that loses updates. The file `edits` beside it changes its behaviour."""
 
+import gzip
 import socket
 import threading
 import time
@@ -27,7 +28,8 @@ def handle(peer: socket.socket) -> None:
     with peer:
         if peer.recv(4096).startswith(b"POST"):
             like()
-        peer.sendall(b'HTTP/1.0 200 OK\r\n\r\n{"likes": %d}' % likes)
+        body = gzip.compress(b'{"likes": %d}' % likes, mtime=0)
+        peer.sendall(b"HTTP/1.0 200 OK\r\nContent-Encoding: gzip\r\n\r\n" + body)
 
 
 listener = socket.create_server(("", 8080))

@@ -21,6 +21,46 @@ enum Operand {
     Variable(String),
 }
 
+/// How a value is written in a part of a request.
+#[derive(Clone, Copy)]
+enum Encoding {
+    Plain,
+    Url,
+    Json,
+}
+
+impl Encoding {
+    fn of_body(content_type: &str) -> Encoding {
+        match content_type.to_lowercase() {
+            name if name.contains("urlencoded") => Encoding::Url,
+            name if name.contains("json") => Encoding::Json,
+            _ => Encoding::Plain,
+        }
+    }
+
+    fn encode(self, text: &str) -> String {
+        match self {
+            Encoding::Plain => text.to_string(),
+            Encoding::Url => percent_encode(text),
+            Encoding::Json => {
+                let quoted = Value::from(text).to_string();
+                quoted[1..quoted.len() - 1].to_string()
+            }
+        }
+    }
+
+    /// Returns a variable with the encoded value of `variable`. Adds its assignment to `commands`.
+    fn encode_variable(self, variable: &str, commands: &mut String) -> String {
+        let (encoded, filter) = match self {
+            Encoding::Plain => return variable.to_string(),
+            Encoding::Url => (format!("{variable}_in_url"), "@uri"),
+            Encoding::Json => (format!("{variable}_in_json"), "'tojson | .[1:-1]'"),
+        };
+        *commands += &format!("{encoded}=$(printf %s \"${variable}\" | jq -Rrs {filter})\n");
+        encoded
+    }
+}
+
 pub(super) struct Shell<'a> {
     recipe: &'a Recipe,
     credentials: &'a Credentials,
@@ -225,25 +265,28 @@ impl<'a> Shell<'a> {
         let server = name_server(self.recipe, request);
         let server = self.servers.iter().position(|own| *own == server).unwrap_or(0);
         let url = self.list_inputs().swap_remove(server).0;
-        let fill = |template: &str, escape: &dyn Fn(&str) -> String| {
+        let mut fill = |template: &str, encoding: Encoding| {
             expand(&template.replace(MARK, " "), &mut |name| match (
                 values.get(name),
                 self.credentials.get(name),
             ) {
-                (Some(Operand::Known(Value::String(text))), _) => escape(&text.replace(MARK, " ")),
+                (Some(Operand::Known(Value::String(text))), _) => {
+                    encoding.encode(&text.replace(MARK, " "))
+                }
                 (Some(Operand::Known(value)), _) => plain_text(value),
-                (Some(Operand::Variable(variable)), _) | (None, Some(variable)) => mark(variable),
+                (Some(Operand::Variable(variable)), _) => mark(variable),
+                (None, Some(variable)) => mark(&encoding.encode_variable(variable, &mut before)),
                 _ if name == "origin" => mark(&url),
                 _ if name == "account" => FIRST_NUMBER.to_string(),
-                _ => mark(&to_session_variable(name)),
+                _ => mark(&encoding.encode_variable(&to_session_variable(name), &mut before)),
             })
         };
         let Some(line) = &declaration.http else {
-            let body = fill(declaration.body.as_deref().unwrap_or_default(), &str::to_string);
+            let body = fill(declaration.body.as_deref().unwrap_or_default(), Encoding::Plain);
             let text = format!("{} {} {body}", declaration.line(), declaration.command.join(" "));
             return (before, format!(": # send {}", to_single_line(&text.replace(MARK, "%"))));
         };
-        let line = fill(line, &percent_encode);
+        let line = fill(line, Encoding::Url);
         let (method, target) = line.split_once(' ').unwrap_or_default();
         let mut words = vec![format!(
             "send {} {} {}",
@@ -257,22 +300,15 @@ impl<'a> Shell<'a> {
         for (name, value) in &headers {
             words.push(format!(
                 "-H {}",
-                to_word(&format!("{name}: {}", fill(value, &str::to_string)))
+                to_word(&format!("{name}: {}", fill(value, Encoding::Plain)))
             ));
         }
-        let escape = |text: &str| match content_type {
-            _ if content_type.contains("urlencoded") => percent_encode(text),
-            _ if content_type.contains("json") => {
-                let quoted = Value::from(text).to_string();
-                quoted[1..quoted.len() - 1].to_string()
-            }
-            _ => text.to_string(),
-        };
+        let encoding = Encoding::of_body(content_type);
         words.extend(
             declaration
                 .body
                 .as_ref()
-                .map(|body| format!("--data-raw {}", to_word(&fill(body, &escape)))),
+                .map(|body| format!("--data-raw {}", to_word(&fill(body, encoding)))),
         );
         (before, words.join(" \\\n  "))
     }
@@ -301,7 +337,7 @@ impl<'a> Shell<'a> {
 pub(super) const SEND: &str = r#"# Arguments: NAME METHOD URL [OPTION...]. Writes NAME.out.
 send() {
   local name=$1 method=$2; shift 2
-  curl -sS -g -b cookies -c cookies -o "$name.out" -D "$name.head" \
+  curl -sS -g --compressed -b cookies -c cookies -o "$name.out" -D "$name.head" \
     -w "$name: %{http_code}\n" -X "$method" "$@"
 }
 "#;
