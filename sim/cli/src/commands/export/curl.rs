@@ -337,8 +337,10 @@ impl<'a> Shell<'a> {
 pub(super) const SEND: &str = r#"# Arguments: NAME METHOD URL [OPTION...]. Writes NAME.out.
 send() {
   local name=$1 method=$2; shift 2
-  curl -sS -g --compressed -b cookies -c cookies -o "$name.out" -D "$name.head" \
+  curl -sS -g --compressed -b cookies -c "$name.cookies" -o "$name.out" -D "$name.head" \
     -w "$name: %{http_code}\n" -X "$method" "$@"
+  # A concurrent request must not read a partly written file.
+  [ ! -f "$name.cookies" ] || mv "$name.cookies" cookies
 }
 "#;
 
