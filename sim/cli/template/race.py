@@ -65,6 +65,7 @@ SERVERS = ["web"]
 CREDENTIALS: dict[str, str] = {}
 SESSION_HEADERS: dict[str, str] = {}
 LOGIN_PAGE = ""
+SUCCESS: dict[str, Any] = {}
 LOGIN: list[Request] = []
 SETUP: list[Request] = []
 RACE: list[Request] = []
@@ -163,6 +164,13 @@ def parse_json(text: str) -> Any:
         return json.loads(text)
     except ValueError:
         return None
+
+
+def has_error_in_body(body: Any) -> bool:
+    for name, accepted in SUCCESS.items() if isinstance(body, dict) else []:
+        if body.get(name) not in [None, *(accepted if isinstance(accepted, list) else [accepted])]:
+            return True
+    return False
 
 
 # begin: uploads
@@ -404,6 +412,7 @@ class Call:
         self.follow_redirects()
         is_success = 200 <= response.status < 300 or response.status in request.succeeds
         has_errors = '"query"' in (request.body or "") and follow(parse_json(response.text), "/errors/0")
+        has_errors = has_errors or has_error_in_body(parse_json(response.text))
         response.ok = is_success and response.status not in request.fails and not has_errors
         response.value = decode(request, response)
         for name, (kind, where) in request.capture.items() if response.ok else []:

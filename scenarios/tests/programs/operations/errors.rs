@@ -43,7 +43,7 @@ pub(crate) fn error_inside_a_200_is_a_rejection() {
         "status 200 with \"code\": 2",
     ];
     project.expect(&format!("{PAIRS} BUG=rents-twice"), 1, &texts);
-    project.expect("verify squall-out BUG=none", 0, &["FIXED"]);
+    project.expect(&format!("{PAIRS} --out correct"), 0, &["\"code\": 3"]);
     project.expect(
         &format!("{PAIRS} --set config.success={{code={{a=1}}}}"),
         2,
@@ -58,7 +58,7 @@ pub(crate) fn exception_of_a_race_is_a_failure_unless_it_is_allowed() {
         1,
         &["workload/panic", "the locker is taken", "and B (`POST /lockers/"],
     );
-    project.expect("verify squall-out BUG=none", 0, &["FIXED"]);
+    project.expect("verify squall-out", 1, &["STILL FAILS"]);
     project.expect(
         &format!("{PAIRS} --out allowed --set checks.allow=['thread-panic'] BUG=raises"),
         0,

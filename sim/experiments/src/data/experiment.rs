@@ -224,6 +224,12 @@ impl Experiment {
         self.schedule == Schedule::Crash
     }
 
+    /// Returns how long after the early read the recorded failure has shown.
+    pub(crate) fn wait_for_late_failure(&self) -> Span {
+        let is_late = self.failure.as_ref().is_some_and(|failure| failure.is_late);
+        if is_late { self.settling_time.unwrap_or_default() } else { Span::ZERO }
+    }
+
     /// Returns the clients in the order of the requests.
     pub(crate) fn clients(&self) -> Order {
         self.requests.iter().map(|request| request.client).collect()

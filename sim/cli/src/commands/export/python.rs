@@ -152,6 +152,10 @@ fn format_finding(recipe: &Recipe, credentials: &Credentials, message: &str) -> 
     let _ = writeln!(text, "SESSION_HEADERS: dict[str, str] = {}", format_texts(&session.headers));
     let login_page = session.login_page.unwrap_or_default();
     let _ = writeln!(text, "LOGIN_PAGE = {}", quote(login_page.trim_end_matches('/')));
+    let success = serde_json::json!(recipe.config.success.clone().unwrap_or_default());
+    let _ =
+        writeln!(text, "# A response with another value in one of these fields is a rejection.");
+    let _ = writeln!(text, "SUCCESS: dict[str, Any] = {}", format_value(&success));
     let mut add_list = |comment: &str, name: &str, requests: &[RecipeRequest]| {
         let _ = write!(text, "# {comment}\n{name}: list[Request] = [");
         text.extend(requests.first().map(|_| '\n'));

@@ -212,6 +212,12 @@ fn merge_summaries(shard_results: &[ShardResult<'_>]) -> Result<Summary, CliErro
     let [first, others @ ..] = shard_results else {
         unreachable!("clap requires at least one directory")
     };
+    let has_error = |shard: &&ShardResult<'_>| shard.remains.summary.exit == Exit::Usage.code();
+    if let Some(ShardResult { name, .. }) = shard_results.iter().find(has_error) {
+        return Err(CliError::Usage(format!(
+            "{name}: its test has ended with an error; run it again"
+        )));
+    }
     let (first, mut merged) = (first.name, first.remains.summary.clone());
     let mismatch_error = |name: &str, reason: String| {
         CliError::Usage(format!("{name}: cannot be merged with the sweep in {first}: {reason}"))
