@@ -40,6 +40,9 @@ pub struct Settings {
     /// Whether a thread that keeps passing the site of a loop ends the stalls of the others.
     #[doc(hidden)]
     pub releases_stalls: bool,
+    /// Whether a thread that keeps executing spin hints sleeps, whatever the settings of its node.
+    #[doc(hidden)]
+    pub yields_at_spin_hints: bool,
     /// The directory that receives each node's `/srv` when the tracer exits.
     pub keep: Option<PathBuf>,
     /// The file that receives the syscall log.

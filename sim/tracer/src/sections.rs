@@ -33,7 +33,7 @@ impl Sections {
         Some(elf)
     }
 
-    fn headers(&self) -> SectionHeaderTable<'_, LittleEndian> {
+    pub(crate) fn headers(&self) -> SectionHeaderTable<'_, LittleEndian> {
         SectionHeaderTable::new(LittleEndian, Class::ELF64, &self.table)
     }
 

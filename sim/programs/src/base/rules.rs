@@ -27,7 +27,7 @@ pub(crate) struct Rules {
 
 impl Rules {
     /// The revision of new plans. Revision 3 decodes MySQL: see `wire::Protocol::revision`.
-    pub(crate) const REVISION: u32 = 3;
+    pub(crate) const REVISION: u32 = 4;
 
     /// Returns true if two texts of one call differ.
     pub(crate) fn sends_distinct_texts(self) -> bool {
@@ -57,5 +57,10 @@ impl Rules {
     /// wait for the readiness of `after_start`.
     pub(crate) fn starts_like_docker(self) -> bool {
         self.revision >= 2
+    }
+
+    /// Returns true if a thread that spins on a hint such as `pause` lets the other threads run.
+    pub(crate) fn yields_at_spin_hints(self) -> bool {
+        self.revision >= 4
     }
 }

@@ -54,6 +54,7 @@ pub(super) fn tracer_settings(
     settings.syscall_log.clone_from(&options.syscall_log);
     settings.shuffles_addresses = options.rules.shuffles_addresses;
     settings.releases_stalls = options.rules.releases_stalls;
+    settings.yields_at_spin_hints = options.rules.yields_at_spin_hints();
     settings.has_name_faults = options.has_name_server
         || kinds.iter().any(|kind| matches!(kind, KindSpec::Address(_) | KindSpec::Dns(_)));
     settings.tcp.idle_timeout = plan.network.idle_timeout().map(Span::as_nanos);

@@ -10,7 +10,9 @@ use super::delay_script::Site;
 use super::dispatch::Flow;
 use super::process::Tid;
 use super::run::Turn;
-use crate::arch::{BREAKPOINT, BREAKPOINT_CODE, Call, CodeUnit, can_have_breakpoint};
+use crate::arch::{
+    BREAKPOINT, BREAKPOINT_CODE, Call, CodeUnit, SPIN_HINT_SIZE, can_have_breakpoint,
+};
 use crate::error::{During, Error};
 use crate::ipc::{Boot, CodePoint};
 use crate::ptrace::{Failure, checked};
@@ -86,7 +88,7 @@ pub(super) struct Breakpoint {
     point: usize,
 }
 
-pub(super) fn has_points(boot: &Boot) -> bool {
+fn has_points(boot: &Boot) -> bool {
     !boot.yield_at.is_empty()
         || !boot.preempt_at.is_empty()
         || super::sync_sites::searches_all_files(boot)
@@ -113,18 +115,29 @@ fn file_name(mapping: &Mapping) -> Option<&str> {
 }
 
 impl Node {
+    /// Returns true if the code that a process maps after its start may need breakpoints.
+    pub(super) fn patches_libraries(&self) -> bool {
+        has_points(&self.boot) || self.shared.settings.yields_at_spin_hints
+    }
+
     /// Returns true if a pass-through syscall maps code that may need breakpoints.
     pub(super) fn maps_code_with_points(&self, call: Call) -> bool {
         call.number == libc::SYS_mmap
             && call.arguments[2] & libc::PROT_EXEC as u64 != 0
-            && has_points(&self.boot)
+            && self.patches_libraries()
     }
 
     /// Executes an `mmap` of code, and sets the breakpoints in the new mapping.
     pub(super) fn map_code(&mut self, tid: Tid, call: Call) -> Result<Flow, Failure> {
         let result = self.thread_mut(tid).tracee.execute_raw(call)?;
         if let Ok(start) = checked(result) {
-            self.set_breakpoints(tid, &(start as u64..start as u64 + call.arguments[1]))?;
+            let range = start as u64..start as u64 + call.arguments[1];
+            if has_points(&self.boot) {
+                self.set_breakpoints(tid, &range)?;
+            }
+            if call.arguments[3] & libc::MAP_ANONYMOUS as u64 == 0 {
+                self.arm_spin_hints(tid, &range)?;
+            }
         }
         self.finish(tid, result)
     }
@@ -219,6 +232,12 @@ impl Node {
         if breakpoints.is_empty() && site.is_none() || tracee.signal_info()?.code != BREAKPOINT_CODE
         {
             return Ok(None);
+        }
+        if site.is_some_and(|index| self.is_plain_hint(tid, index)) {
+            // A hint has no effect, and skipping it is far cheaper than a single step.
+            tracee.set_registers(&registers.advanced(SPIN_HINT_SIZE.cast_signed()))?;
+            self.charge_step();
+            return Ok(Some(self.pass_poll_site(tid)));
         }
         tracee.set_registers(&registers)?;
         self.charge_step();

@@ -161,6 +161,7 @@ impl Node {
             self.record_executable(pid, &name);
         }
         self.set_breakpoints(pid, &(0..u64::MAX))?;
+        self.arm_spin_hints(pid, &(0..u64::MAX))?;
         let process = self.process_mut(pid);
         process.tracebacks = Tracebacks::default();
         process.lineage.record_exec(process.host_pid)?;

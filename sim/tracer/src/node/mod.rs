@@ -445,9 +445,9 @@ impl Node {
     fn start_sandbox(&self, volumes: &Volumes, purpose: Purpose) -> Result<Sandbox, Error> {
         let Shared { host, settings, log, .. } = &*self.shared;
         let traps = |number| number == libc::SYS_shmget || self.intercepts_pass_through(number);
-        let has_points = code_points::has_points(&self.boot);
         let traps_all = log.is_some() || self.shared.records_files();
-        let filter = seccomp::filter(traps_all, settings.can_exhaust, has_points, &traps);
+        let filter =
+            seccomp::filter(traps_all, settings.can_exhaust, self.patches_libraries(), &traps);
         Sandbox::start(host, volumes, &self.boot, &filter, purpose)
     }
 

@@ -34,6 +34,8 @@
 //!   sleep is extended, by less the more the other threads depend on it.
 //! * **Yield points** (`code_points.rs`) are breakpoints in loops without any syscall, and count as
 //!   polls or as work. The scenario lists them, except for the one in Go's background sweeper.
+//! * **Spin hints** (`sync_sites.rs`), such as `pause`, have breakpoints. A thread sleeps at every
+//!   61st hint since it last blocked, for 61 µs at first and for about 1 ms at most.
 //! * **Steps** (`steps.rs`) can take time, and the synchronisation sites of polling loops
 //!   (`sync_sites.rs`) then put a thread to sleep.
 //!

@@ -1,5 +1,5 @@
 //! Stalls threads at a random subset of their program's synchronisation sites. Also advances
-//! virtual time at the sites in polling loops.
+//! virtual time at the sites in polling loops. Spin hints are such sites on every node.
 //!
 //! A breakpoint costs as much as a syscall, so a site loses its breakpoint after a few passes,
 //! until the next round. That does not depend on which stalls a delay script keeps.
@@ -13,7 +13,7 @@ use super::dispatch::Flow;
 use super::preemption::Delay;
 use super::process::Tid;
 use super::run::Turn;
-use crate::arch::{BREAKPOINT, CodeUnit};
+use crate::arch::{BREAKPOINT, CodeUnit, is_spin_hint};
 use crate::ipc::{Boot, JobId};
 use crate::ptrace::{Failure, Ptr};
 use crate::random::Random;
@@ -66,6 +66,8 @@ struct ArmedSite {
     ///
     /// [`SyscallClass::Lock`]: crate::ipc::SyscallClass::Lock
     watched: u8,
+    /// Whether the site is a spin hint at which no thread stalls.
+    is_plain_hint: bool,
 }
 
 impl ArmedSite {
@@ -79,6 +81,7 @@ impl ArmedSite {
             passes: 0,
             loop_state: 0,
             watched: 0,
+            is_plain_hint: false,
         }
     }
 }
@@ -176,6 +179,37 @@ impl Node {
             }
         }
         Ok(())
+    }
+
+    /// Arms the spin hints in the code that has just been mapped at `range`, unless they already
+    /// have breakpoints.
+    pub(super) fn arm_spin_hints(&mut self, tid: Tid, range: &Range<u64>) -> Result<(), Failure> {
+        if !self.shared.settings.yields_at_spin_hints || searches_all_files(&self.boot) {
+            return Ok(());
+        }
+        let thread = &self.threads[&tid];
+        let process = self.processes.get_mut(&thread.pid).expect("a live thread has a process");
+        let all = &mut process.sync_sites.all;
+        all.retain(|armed| !(armed.is_plain_hint && range.contains(&armed.address)));
+        let code = ProcessCode::read(thread.tracee.host_tid).private_within(range);
+        for mapping in code.mappings() {
+            for offset in code.spin_hints(mapping) {
+                if let Some(address) = mapping.address_of(offset)
+                    && is_spin_hint(&thread.tracee.read_code(address))
+                {
+                    let original = thread.tracee.replace_code(address, BREAKPOINT)?;
+                    let site = SyncSite { offset, is_poll: true, spin_role: None, is_own: false };
+                    let mut armed = ArmedSite::new(address, site, original, 0);
+                    armed.is_plain_hint = true;
+                    all.insert(all.partition_point(|other| other.address < address), armed);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_plain_hint(&self, tid: Tid, index: usize) -> bool {
+        self.processes[&self.threads[&tid].pid].sync_sites.all[index].is_plain_hint
     }
 
     /// Arms the sites in the main modules of a command's Go programs, for a fault.

@@ -44,14 +44,7 @@ struct Symbol {
 impl Binary {
     /// Returns the ELF file behind a process's mapping, if there is one.
     pub(super) fn load(host_pid: i32, mapping: &Mapping) -> Option<Rc<Binary>> {
-        if !mapping.path.starts_with('/') || mapping.is_clock() {
-            return None;
-        }
-        // `exe` leads to the executable even after that has been deleted.
-        let mut path = format!("/proc/{host_pid}/exe");
-        if !std::fs::read_link(&path).is_ok_and(|target| target.as_os_str() == &*mapping.path) {
-            path = format!("/proc/{host_pid}/root{}", mapping.path);
-        }
+        let path = host_path(host_pid, mapping)?;
         let file = std::fs::metadata(&path).ok().filter(std::fs::Metadata::is_file)?;
         let [seconds, nanos] = [file.mtime(), file.mtime_nsec()].map(i64::cast_unsigned);
         let id = [file.dev(), file.ino(), file.size(), seconds, nanos];
@@ -243,6 +236,19 @@ impl Binary {
             }
         }
     }
+}
+
+/// Returns the path at which the tracer can open the file behind a process's mapping.
+pub(super) fn host_path(host_pid: i32, mapping: &Mapping) -> Option<String> {
+    if !mapping.path.starts_with('/') || mapping.is_clock() {
+        return None;
+    }
+    // `exe` leads to the executable even after that has been deleted.
+    let mut path = format!("/proc/{host_pid}/exe");
+    if !std::fs::read_link(&path).is_ok_and(|target| target.as_os_str() == &*mapping.path) {
+        path = format!("/proc/{host_pid}/root{}", mapping.path);
+    }
+    Some(path)
 }
 
 fn demangle(symbol: &str) -> String {

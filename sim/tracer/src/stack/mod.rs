@@ -7,6 +7,7 @@ mod goroutines;
 mod maps;
 mod own_code;
 mod sites;
+mod spin_hints;
 mod sync_sites;
 mod unwind;
 

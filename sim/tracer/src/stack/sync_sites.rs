@@ -4,7 +4,7 @@
 //! A breakpoint in data would corrupt the program, so only the functions in Go's function table or
 //! in `.eh_frame` are searched, and only if all of their bytes are instructions.
 
-use super::binary::{Binary, Slice};
+use super::binary::Binary;
 use super::go::GoTable;
 use super::own_code::MainModule;
 use super::{Mapping, ProcessCode};
@@ -212,7 +212,15 @@ fn native_targets(binary: &Binary) -> Targets {
     }
     callees.sort_unstable();
     let (start, data) = binary.section(".eh_frame").unwrap_or_default();
-    let frames: EhFrame<Slice> = EhFrame::new(data, LittleEndian);
+    let functions = list_functions(start, data);
+    let loop_counters = binary.find_entries(&JVM_LOOP_COUNTERS);
+    let awaited = binary.find_entries(&AWAITED);
+    Targets { functions, callees, loop_counters, awaited, ..Targets::default() }
+}
+
+/// Returns the functions in the section `.eh_frame`, whose address is `start`.
+pub(super) fn list_functions(start: u64, data: &[u8]) -> Vec<Range<u64>> {
+    let frames = EhFrame::new(data, LittleEndian);
     let bases = BaseAddresses::default().set_eh_frame(start);
     let (mut entries, mut functions) = (frames.entries(&bases), Vec::new());
     while let Ok(Some(entry)) = entries.next() {
@@ -223,7 +231,5 @@ fn native_targets(binary: &Binary) -> Targets {
             functions.push(function.initial_address()..function.end_address());
         }
     }
-    let loop_counters = binary.find_entries(&JVM_LOOP_COUNTERS);
-    let awaited = binary.find_entries(&AWAITED);
-    Targets { functions, callees, loop_counters, awaited, ..Targets::default() }
+    functions
 }

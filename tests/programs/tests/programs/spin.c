@@ -69,6 +69,10 @@ static void wait_for_other_thread(const char *mode) {
         }
     } else if (!strcmp(mode, "counting")) {
         for (long count = 0; !is_set; count++) add(count);
+    } else if (!strcmp(mode, "hint")) {
+        while (!is_set) SPIN_HINT();
+    } else if (!strcmp(mode, "counted-hint")) {
+        for (long count = 0; !is_set; count = add(count)) SPIN_HINT();
     } else if (!strcmp(mode, "rdtsc")) {
         for (unsigned long long start = __rdtsc(); __rdtsc() - start < 1000000;) continue;
     } else {
@@ -148,6 +152,16 @@ static void spin_in_generated_code(void) {
     ((void (*)(void))code)();
 }
 
+// On x86-64, the constant puts the bytes of `pause` into another instruction.
+static void spin_in_child(void) {
+    if (fork() == 0) {
+        wait_for_other_thread("hint");
+        printf("%x\n", 0x90f390f3);
+        exit(0);
+    }
+    wait(NULL);
+}
+
 int main(int count, char **arguments) {
     const char *mode = arguments[1];
     is_locked = !strcmp(mode, "locked");
@@ -156,6 +170,7 @@ int main(int count, char **arguments) {
     else if (!strcmp(mode, "timing")) rely_on_timing();
     else if (!strcmp(mode, "compute")) compute();
     else if (!strcmp(mode, "generated")) spin_in_generated_code();
+    else if (!strcmp(mode, "forked-hint")) spin_in_child();
     else wait_for_other_thread(mode);
     puts("done");
     fflush(stdout);

@@ -1,13 +1,16 @@
-//! Tests of yield points, of preemption points, and of the delays that `explain` names.
+//! Tests of spin hints, yield points, preemption points, and the delays that `explain` names.
 
 use crate::harness::{TRIAL, compiled, create_empty_dir};
 use crate::probe::{PROBE, Probe, Run};
 use serde_json::Value;
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
 tests![
+    spin_hint_lets_the_other_thread_run,
+    spin_hint_does_not_yield_in_an_older_plan,
     hang_suggests_a_yield_point_that_ends_it,
     hang_in_generated_code_names_a_remedy,
     yield_point_in_a_critical_section_lets_the_other_thread_lock,
@@ -35,9 +38,15 @@ fn squall(name: &str, probe: Probe<'_>, mode: &str, arguments: &[&str]) -> (i32,
     let directory = create_empty_dir(name);
     let scenario = probe.scenario(&directory.join("kept"), &[&PROGRAM, mode]);
     fs::write(directory.join("test.toml"), scenario).expect("the directory is writable");
-    let mut command = Command::new(TRIAL);
-    command.args([arguments[0], "test.toml", "--seed", &probe.seed.to_string()]);
-    let output = command.args(&arguments[1..]).current_dir(directory).output();
+    let seed = probe.seed.to_string();
+    squall_in(
+        &directory,
+        &[&[arguments[0], "test.toml", "--seed", &seed], &arguments[1..]].concat(),
+    )
+}
+
+fn squall_in(directory: &Path, arguments: &[&str]) -> (i32, String) {
+    let output = Command::new(TRIAL).args(arguments).current_dir(directory).output();
     let output = output.expect("squall-trial starts");
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     (output.status.code().expect("no signal ends squall"), text)
@@ -53,15 +62,55 @@ fn suggestion(name: &str, mode: &str, program: &str) -> (String, String) {
     let probe = Probe { program, ..PROBE };
     let (code, report) = squall(name, probe, mode, &["run", "--handler-timeout", "2s"]);
     assert_eq!(code, 4, "{report}");
-    let line = report.lines().map(str::trim).find(|line| line.starts_with("limits.yield_at = "));
-    let line = line.unwrap_or_else(|| panic!("{report}")).to_string();
+    let line = suggested_line(&report);
     (report, line)
+}
+
+fn suggested_line(report: &str) -> String {
+    let line = report.lines().map(str::trim).find(|line| line.starts_with("limits.yield_at = "));
+    line.unwrap_or_else(|| panic!("{report}")).to_string()
+}
+
+fn spin_hint_lets_the_other_thread_run() {
+    // The loop of `spinlock` is in glibc, which may have no hint there on Arm.
+    let library = cfg!(target_arch = "x86_64").then_some("spinlock");
+    for mode in ["hint", "counted-hint"].into_iter().chain(library) {
+        let run = run_mode("spin-hint", mode, 1, "");
+        assert_eq!(run.lines("n1"), ["done"]);
+        assert_eq!(run.outcome, run_mode("spin-hint", mode, 1, "").outcome);
+    }
+    assert_eq!(run_mode("spin-hint", "forked-hint", 1, "").lines("n1"), ["90f390f3", "done"]);
+}
+
+/// Runs the mode `spinlock` in a plan from before spin hints had breakpoints.
+fn run_older_plan(program: &str, timeout: &str) -> (i32, String) {
+    let directory = create_empty_dir("spin-older");
+    let path = directory.join("plan.json");
+    // Pinning runs the plan, so it needs a mode that ends on every architecture.
+    let arguments = ["run", "--pin", path.to_str().expect("the path is UTF-8")];
+    let (code, report) = squall("spin-older", Probe { program, ..PROBE }, "compute", &arguments);
+    assert_eq!(code, 0, "{report}");
+    let text = fs::read_to_string(&path).expect("the plan exists");
+    let mut stored: Value = serde_json::from_str(&text).expect("the plan is JSON");
+    stored["plan"]["config"]["revision"] = 3.into();
+    stored["plan"]["config"]["programs"]["node"]["command"][1] = "spinlock".into();
+    fs::write(path, stored.to_string()).expect("the directory is writable");
+    squall_in(&directory, &["run", "plan.json", "--logs", "--handler-timeout", timeout])
+}
+
+fn spin_hint_does_not_yield_in_an_older_plan() {
+    let (code, report) = run_older_plan("", "2s");
+    assert_eq!(code, 4, "{report}");
+    let line = suggested_line(&report);
+    assert!(report.contains("pthread_spin_lock") && line.contains("libc.so.6+0x"), "{report}");
+    let (code, report) = run_older_plan(&line, "1m");
+    assert!(code == 0 && report.contains("done"), "{report}");
+    assert_eq!(run_mode("spin-newer", "spinlock", 1, &line).lines("n1"), ["done"]);
 }
 
 fn hang_suggests_a_yield_point_that_ends_it() {
     for (mode, function, file) in [
         ("mutex", "poll_under_mutex", "programs-spin-c+0x"),
-        ("spinlock", "pthread_spin_lock", "libc.so.6+0x"),
         ("rdtsc", "wait_for_other_thread", "programs-spin-c+0x"),
     ] {
         let (report, line) = suggestion("spin-hang", mode, "");

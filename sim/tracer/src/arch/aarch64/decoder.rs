@@ -6,6 +6,9 @@ use crate::stack::{Operation, OperationKind};
 pub(super) const BTI_C: u32 = 0xd503_245f;
 /// The jump that ends a stub of the PLT.
 const BR_X17: u32 = 0xd61f_0220;
+/// `yield`, `wfe` and `isb`.
+const SPIN_HINTS: [u32; 3] = [0xd503_203f, 0xd503_205f, 0xd503_3fdf];
+pub(crate) const SPIN_HINT_SIZE: u64 = 4;
 
 /// A class of instructions. Offsets are in bytes from the instruction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +45,7 @@ fn field(word: u32, low: u32, width: u32) -> i64 {
 pub(super) fn decode(word: u32) -> Kind {
     let is = |mask: u32, value: u32| word & mask == value;
     match word {
-        0xd503_203f | 0xd503_205f | 0xd503_3fdf => Kind::SpinHint,
+        _ if SPIN_HINTS.contains(&word) => Kind::SpinHint,
         // The masks match, in order: `ldar` and `stlr`; `ldapr`.
         _ if is(0x3fa0_0000, 0x0880_0000) || is(0x3fff_fc00, 0x38bf_c000) => Kind::Ordered,
         // The masks match, in order: `cas`; `casp`; `swp` and the `ldadd` family.
@@ -61,6 +64,17 @@ pub(super) fn decode(word: u32) -> Kind {
         _ if is(0x1a00_0000, 0x0200_0000) => Kind::Unallocated,
         _ => Kind::Other,
     }
+}
+
+/// Returns true if `code` starts with a spin hint.
+pub(crate) fn is_spin_hint(code: &[u8]) -> bool {
+    words(code).next().is_some_and(|word| SPIN_HINTS.contains(&word))
+}
+
+/// Returns the indices at which `code` has the bytes of a spin hint, without decoding it.
+pub(crate) fn find_spin_hint_bytes(code: &[u8]) -> Vec<usize> {
+    let hints = words(code).enumerate().filter(|(_, word)| SPIN_HINTS.contains(word));
+    hints.map(|(index, _)| 4 * index).collect()
 }
 
 /// Returns the atomic instructions, spin hints, calls and jumps in `code`, located at `start`.

@@ -2,6 +2,29 @@
 
 use crate::stack::{Operation, OperationKind};
 use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind};
+use memchr::arch::x86_64::sse2::packedpair::Finder;
+
+const PAUSE: [u8; 2] = [0xf3, 0x90];
+pub(crate) const SPIN_HINT_SIZE: u64 = PAUSE.len() as u64;
+
+/// Returns true if `code` starts with a spin hint.
+pub(crate) fn is_spin_hint(code: &[u8]) -> bool {
+    code.starts_with(&PAUSE)
+}
+
+/// Returns the indices at which `code` has the bytes of a spin hint, without decoding it.
+pub(crate) fn find_spin_hint_bytes(code: &[u8]) -> Vec<usize> {
+    // Unlike `memmem`, this finder is inlined, so it is also optimised in a debug build.
+    let finder = Finder::new(&PAUSE).expect("x86-64 has SSE2");
+    let (mut indices, mut start) = (Vec::new(), 0);
+    while code.len() - start >= finder.min_haystack_len() {
+        let Some(distance) = finder.find(&code[start..], &PAUSE) else { return indices };
+        indices.push(start + distance);
+        start += distance + PAUSE.len();
+    }
+    indices.extend((start..code.len()).filter(|index| is_spin_hint(&code[*index..])));
+    indices
+}
 
 /// Returns the atomic instructions, spin hints, calls and jumps in the `code` at `start`, or `None`
 /// if some of its bytes are not instructions.

@@ -5,7 +5,9 @@ mod decoder;
 pub(crate) mod frames;
 mod instructions;
 
-pub(crate) use decoder::{decode_operations, loaded_addresses};
+pub(crate) use decoder::{
+    SPIN_HINT_SIZE, decode_operations, find_spin_hint_bytes, is_spin_hint, loaded_addresses,
+};
 pub(crate) use instructions::*;
 
 use super::Call;
