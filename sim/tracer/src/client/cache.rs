@@ -17,6 +17,9 @@ const ROOT: usize = 0;
 const SNAPSHOTS_MAX: usize = 48;
 /// The tree of requests may use `1 / TREE_SHARE` of the memory limit.
 const TREE_SHARE: u64 = 8;
+/// A snapshot may use `1 / SNAPSHOT_SHARE` of the memory limit, because older ones are evicted only
+/// after it exists. The snapshots of a boot may together use the rest: see [`Cache::is_pinned`].
+const SNAPSHOT_SHARE: u64 = 4;
 /// The time to copy a small node. It is also the estimate until a copy has been timed.
 const COPY_TIME_MIN: Duration = Duration::from_millis(15);
 /// A node is snapshotted once repeating its requests costs this many times more than copying it.
@@ -59,6 +62,8 @@ struct Snapshot {
 struct Cursor {
     /// The entry of the node's latest request in this run. It is stale once the tree is full.
     entry: usize,
+    /// The entry at which the node's boot has ended in this run, or [`ROOT`].
+    boot_end: usize,
     /// Whether the node exists in the tracer.
     is_live: bool,
     /// The time that the node's requests have taken since its latest snapshot on this path.
@@ -271,23 +276,44 @@ impl Cache {
         if self.reuse != Reuse::Possible || self.snapshots.iter().any(|it| it.entry == entry) {
             return None;
         }
-        // Cap the size, because older snapshots are evicted only after the new one exists.
-        let (started, limit) = (now(), self.memory / 4);
+        let room = self.memory - self.memory / TREE_SHARE;
+        let (started, limit) = (now(), self.size_limit(node, entry, room));
         let response = control(process, node, SnapshotRequest::Save { id: entry, limit });
         let cursor = &mut self.cursors[node];
         cursor.copy_time = started.elapsed().max(COPY_TIME_MIN);
         cursor.refused_at = cursor.unsaved;
         let Some(bytes) = response.memory else { return response.obstacle.map(|it| *it) };
         (cursor.unsaved, cursor.repeated, cursor.refused_at) = Default::default();
-        self.snapshots.push(Snapshot { entry, bytes });
-        let room = self.memory - self.memory / TREE_SHARE;
+        let snapshot = Snapshot { entry, bytes };
+        self.snapshots.push(snapshot);
+        let reserve = if self.is_pinned(snapshot) { 0 } else { bytes };
         while self.snapshots.len() > SNAPSHOTS_MAX
-            || self.snapshots.iter().map(|it| it.bytes).sum::<u64>() + bytes > room
+            || self.snapshots.iter().map(|it| it.bytes).sum::<u64>() + reserve > room
         {
             let evicted = self.snapshots.remove(self.choose_eviction(room));
             control(process, node, SnapshotRequest::Discard(evicted.entry));
         }
         None
+    }
+
+    /// Returns true for a snapshot of this run's boot that exceeds the ordinary limit. It is not
+    /// evicted, since no later snapshot of its node is likely to fit.
+    fn is_pinned(&self, snapshot: Snapshot) -> bool {
+        snapshot.bytes > self.memory / SNAPSHOT_SHARE
+            && self.cursors.iter().any(|cursor| cursor.boot_end == snapshot.entry)
+    }
+
+    /// Returns the size of the largest snapshot of a node at `entry` that can be kept.
+    fn size_limit(&self, node: usize, entry: usize, room: u64) -> u64 {
+        let pinned = self.snapshots.iter().filter(|snapshot| self.is_pinned(**snapshot));
+        let pinned: u64 = pinned.map(|snapshot| snapshot.bytes).sum();
+        let share = self.memory / SNAPSHOT_SHARE;
+        let ordinary = share.min(room.saturating_sub(pinned) / 2);
+        if entry == self.cursors[node].boot_end {
+            ordinary.max((self.memory - share).saturating_sub(pinned))
+        } else {
+            ordinary
+        }
     }
 
     /// Returns the index of the least recently used snapshot. Those of boots are kept while they
@@ -297,10 +323,13 @@ impl Cache {
         let sizes =
             Vec::from_iter(self.snapshots.iter().filter(|it| is_boot(it)).map(|it| it.bytes));
         let keeps_boots = sizes.len() <= SNAPSHOTS_MAX / 2 && sizes.iter().sum::<u64>() <= room / 2;
-        self.snapshots.iter().position(|it| !keeps_boots || !is_boot(it)).unwrap_or(0)
+        let is_kept =
+            |snapshot: &Snapshot| keeps_boots && is_boot(snapshot) || self.is_pinned(*snapshot);
+        self.snapshots.iter().position(|snapshot| !is_kept(snapshot)).unwrap_or(0)
     }
 
     pub(super) fn save_live_nodes(&mut self, process: &mut Process, progress: &dyn Fn()) {
+        self.cursors.iter_mut().for_each(|cursor| cursor.boot_end = cursor.entry);
         for node in 0..self.cursors.len() {
             let Cursor { entry, is_live, unsaved, copy_time, .. } = self.cursors[node];
             self.entries[entry].is_boot_end = true;

@@ -8,7 +8,7 @@ use super::watch::Watch;
 use crate::arch::ClockPage;
 use crate::ptrace::interrupts::{resident_memory, set_memory_limit};
 use crate::sandbox::{Purpose, Volumes};
-use crate::snapshot::{Copied, Files, Processes, TOO_LARGE, refuse_if};
+use crate::snapshot::{Copied, Files, Processes, TOO_LARGE, measure_private_memory, refuse_if};
 use crate::storage::TreeCopy;
 use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeMap;
@@ -17,11 +17,28 @@ use std::collections::BTreeMap;
 const BASE_SIZE: u64 = 4 << 20;
 
 impl Node {
-    /// Estimates a copy's size in bytes, without shared memory.
-    fn size(&self) -> Copied<u64> {
-        let memory: u64 = self.processes.values().map(|it| resident_memory(it.host_pid)).sum();
+    /// Estimates a copy's size in bytes, without the memory of its processes.
+    fn size_without_memory(&self) -> Copied<u64> {
         let files = self.volumes.used()? * if self.storage.has_model() { 2 } else { 1 };
-        Ok(BASE_SIZE + memory + files + self.volumes.used_by_overlays()?)
+        Ok(BASE_SIZE + files + self.volumes.used_by_overlays()?)
+    }
+
+    /// Returns an upper bound on the private memory of a copy. Refuses more than `limit` bytes.
+    fn estimate_private_memory(&self, limit: u64) -> Copied<u64> {
+        let resident = self.private_memory();
+        if resident <= limit {
+            return Ok(resident);
+        }
+        // A copy omits pages of zeros, which are more than half of MySQL's memory.
+        let mut size = 0;
+        for process in self.processes.values() {
+            size += measure_private_memory(process.host_pid, limit - size)?;
+        }
+        Ok(size)
+    }
+
+    fn private_memory(&self) -> u64 {
+        self.processes.values().map(|process| resident_memory(process.host_pid)).sum()
     }
 
     pub(crate) fn discard(mut self) {
@@ -52,7 +69,9 @@ impl Node {
     /// Returns a copy, and its size in bytes, which is at most `limit`.
     pub(crate) fn copy(&self, limit: u64) -> Copied<(Node, u64)> {
         self.check_can_copy()?;
-        let room = limit.checked_sub(self.size()?).ok_or(TOO_LARGE)?;
+        let room = limit.checked_sub(self.size_without_memory()?).ok_or(TOO_LARGE)?;
+        let estimate = self.estimate_private_memory(room)?;
+        let room = room - estimate;
         set_memory_limit(u64::MAX);
         let (mut processes, mut files) = (Processes::inspect(self)?, Files::new(self, room)?);
         let volumes = self.volumes.copy(&self.shared.host, &mut files.keys)?;
@@ -71,7 +90,8 @@ impl Node {
         let mut copy = self.copy_records(volumes, &tree, &processes, &mut files)?;
         (copy.sandbox, copy.clock_page) = (processes.sandbox.take(), clock_page);
         copy.watch.discard_events();
-        Ok((copy, limit - files.shared_memory.room))
+        let omitted = estimate.saturating_sub(copy.private_memory());
+        Ok((copy, limit - files.shared_memory.room - omitted))
     }
 
     /// Copies what the tracer itself knows about the node.

@@ -2,8 +2,8 @@
 
 use super::descriptors::Channel;
 use super::shared_memory::{is_segment, memfd_name};
-use super::{Copied, DELETED, Files, Refusal, field, read_proc, refuse_if};
-use crate::ptrace::{Address, Remote};
+use super::{Copied, DELETED, Files, Refusal, TOO_LARGE, field, read_proc, refuse_if};
+use crate::ptrace::{Address, Remote, Tracee};
 use crate::sandbox::{CLOCK_PATH, Segment};
 use crate::stack::{Mapping, read_mappings};
 use crate::storage::FileKey;
@@ -16,6 +16,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 pub(super) const PAGE: u64 = 4096;
+static ZERO_PAGE: [u8; PAGE as usize] = [0; _];
 /// How many pages are looked up in `pagemap` at once, and how many are copied at once.
 const LOOKUP_PAGES: u64 = 8192;
 const COPY_PAGES: usize = 32;
@@ -164,16 +165,43 @@ fn map(area: &Area, fd: Option<u64>, to: &Remote) -> Copied<()> {
     Ok(())
 }
 
-/// Copies the pages that belong to no file.
+/// Copies the pages in which `from` differs from new mappings.
 fn copy_pages(areas: &[Area], from: &Remote, to: &Remote) -> Copied<()> {
+    let target = File::options().write(true).open(format!("/proc/{}/mem", to.host_tid()))?;
+    visit_changed_pages(areas, &from.tracee, &mut |mapping, address, bytes| {
+        if mapping.is_readable && mapping.is_writable {
+            to.tracee.write_array(Address::new(address), bytes)?;
+        } else {
+            target.write_all_at(bytes, address)?;
+        }
+        Ok(())
+    })
+}
+
+/// Returns the bytes of private memory that a copy of a process needs. Refuses more than `limit`.
+pub(crate) fn measure_private_memory(host_pid: i32, limit: u64) -> Copied<u64> {
+    let mut size = 0;
+    visit_changed_pages(&read_areas(host_pid)?, &Tracee::new(host_pid), &mut |_, _, bytes| {
+        size += bytes.len() as u64;
+        refuse_if(size > limit, TOO_LARGE)
+    })?;
+    Ok(size)
+}
+
+/// Receives adjacent pages of a mapping, as their address and their contents.
+type PageVisitor<'v> = &'v mut dyn FnMut(&Mapping, u64, &[u8]) -> Copied<()>;
+
+/// Visits the pages that belong to no file, except for anonymous pages of zeros.
+fn visit_changed_pages(areas: &[Area], tracee: &Tracee, visit: PageVisitor<'_>) -> Copied<()> {
     // Bits 63, 62 and 61 of a `pagemap` entry mean present, swapped and file-backed.
     let is_private = |entry: &u64| entry >> 62 != 0 && entry >> 61 & 1 == 0;
-    let pagemap = File::open(format!("/proc/{}/pagemap", from.host_tid()))?;
-    let source = File::open(format!("/proc/{}/mem", from.host_tid()))?;
-    let target = File::options().write(true).open(format!("/proc/{}/mem", to.host_tid()))?;
+    let pagemap = File::open(format!("/proc/{}/pagemap", tracee.host_tid))?;
+    let source = File::open(format!("/proc/{}/mem", tracee.host_tid))?;
     let mut buffer = vec![0; COPY_PAGES * PAGE as usize];
     for Area { mapping, .. } in areas.iter().filter(|area| area.has_private_pages) {
         let mut address = mapping.range.start;
+        // The first pages are always copied: whether a mapping has had any affects how it merges.
+        let mut omits_zeros = false;
         while address < mapping.range.end {
             let count = ((mapping.range.end - address) / PAGE).min(LOOKUP_PAGES);
             let mut entries = vec![0_u64; count as usize];
@@ -181,17 +209,39 @@ fn copy_pages(areas: &[Area], from: &Remote, to: &Remote) -> Copied<()> {
             let runs = entries.chunk_by(|a, b| is_private(a) == is_private(b));
             for pages in runs.flat_map(|run| run.chunks(COPY_PAGES)) {
                 let bytes = &mut buffer[..pages.len() * PAGE as usize];
-                if is_private(&pages[0]) && mapping.is_readable && mapping.is_writable {
-                    from.tracee.read_into(&[[address, bytes.len() as u64]], bytes)?;
-                    to.tracee.write_array(Address::new(address), bytes)?;
-                } else if is_private(&pages[0]) {
-                    // `/proc/PID/mem` is slower, but works regardless of the pages' protection.
-                    source.read_exact_at(bytes, address)?;
-                    target.write_all_at(bytes, address)?;
+                if is_private(&pages[0]) {
+                    if mapping.is_readable && mapping.is_writable {
+                        tracee.read_into(&[[address, bytes.len() as u64]], bytes)?;
+                    } else {
+                        // `/proc/PID/mem` is slower, but works regardless of the pages' protection.
+                        source.read_exact_at(bytes, address)?;
+                    }
+                    if omits_zeros {
+                        visit_nonzero_pages(mapping, address, bytes, visit)?;
+                    } else {
+                        visit(mapping, address, bytes)?;
+                    }
+                    omits_zeros = !mapping.path.starts_with('/');
                 }
                 address += bytes.len() as u64;
             }
         }
+    }
+    Ok(())
+}
+
+fn visit_nonzero_pages(
+    mapping: &Mapping,
+    start: u64,
+    bytes: &[u8],
+    visit: PageVisitor<'_>,
+) -> Copied<()> {
+    let mut address = start;
+    for pages in bytes.as_chunks::<{ PAGE as usize }>().0.split(|page| *page == ZERO_PAGE) {
+        if !pages.is_empty() {
+            visit(mapping, address, pages.as_flattened())?;
+        }
+        address += (pages.len() as u64 + 1) * PAGE;
     }
     Ok(())
 }

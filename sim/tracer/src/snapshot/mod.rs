@@ -17,6 +17,7 @@ mod store;
 
 pub(crate) use attributes::knows_prctl;
 pub(crate) use files::Files;
+pub(crate) use memory::measure_private_memory;
 pub(crate) use processes::Processes;
 pub(crate) use shared_memory::original_path;
 pub(crate) use store::Store;

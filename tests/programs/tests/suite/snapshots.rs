@@ -13,6 +13,8 @@ tests![
     searches_have_the_same_results_with_snapshots,
     seeds_with_a_shared_boot_run_as_they_do_alone,
     snapshots_respect_the_memory_limit,
+    large_boot_is_shared_without_its_zeros,
+    copies_keep_a_spinning_thread,
 ];
 
 /// Makes a boot so slow that restoring a snapshot is cheaper than booting again.
@@ -26,6 +28,8 @@ struct Output {
     records: Vec<Value>,
     stderr: String,
     copies: usize,
+    /// The result of each attempt to copy a node.
+    log: String,
 }
 
 impl Scenario {
@@ -69,6 +73,7 @@ impl Scenario {
             records: stdout.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect(),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
             copies: log.lines().filter(|line| line.ends_with(": copied")).count(),
+            log,
         }
     }
 
@@ -142,4 +147,40 @@ fn snapshots_respect_the_memory_limit() {
         "{}",
         output.stderr
     );
+}
+
+fn large_boot_is_shared_without_its_zeros() {
+    let text = format!(
+        "format = 1
+        scenario = {{ protocol = 'programs', duration = '2s' }}
+        cluster = {{ nodes = 1, clients = 0 }}
+        chaos.pause = {{ every = '100ms', for = '10ms' }}
+        config.start = 'shared'
+        [config.programs.node]
+        command = ['{}']
+        ready.prints = 'ready'
+        {SLOW_BOOT}",
+        compiled_as("copied-zeros", "programs/zeros.c")
+    );
+    let (scenario, run) = (Scenario::new("zeros", &text), "run test.toml --seeds 3 --jobs 1");
+    // The 16 MiB of data are more than an eighth of this limit, and the zeros more than half.
+    let output = scenario.squall(run, "80MB", 0);
+    assert!(output.log.starts_with("n1: copied"), "{}{}", output.log, output.stderr);
+    assert_eq!(output.copies, 3, "expected one snapshot and two restores: {}", output.log);
+    assert_eq!(output.values("digest"), scenario.squall(run, "0", 0).values("digest"));
+    let log = scenario.squall(run, "40MB", 0).log;
+    assert!(log.starts_with("n1: it is too large"), "{log}");
+}
+
+fn copies_keep_a_spinning_thread() {
+    let text = format!(
+        "format = 1
+        scenario = {{ protocol = 'programs', duration = '1s' }}
+        cluster = {{ nodes = 1, clients = 0 }}
+        config.programs.node.command = ['{}', 'hint']",
+        compiled_as("copied-spin", "programs/spin.c")
+    );
+    let run = "run test.toml --seed 0 --once --events --logs";
+    let logs = Scenario::new("spin", &text).compare(run, "logs", 1);
+    assert!(Value::from(logs).to_string().contains("done"));
 }
