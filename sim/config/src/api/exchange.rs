@@ -92,7 +92,7 @@ impl Exchange {
             || self.response_headers.media_type() == EVENTS
     }
 
-    /// Returns true for a static file, a preflight and an aborted request.
+    /// Returns true for a static file, a preflight and an aborted read.
     pub fn is_irrelevant(&self) -> bool {
         if self.is_stream() {
             return false;
@@ -105,8 +105,7 @@ impl Exchange {
                 || extension == "json" && self.response_headers.get("last-modified").is_some()
         });
         let is_static = is_file || STATIC_TYPES.split(' ').any(|own| media_type.contains(own));
-        self.status == 0
-            || matches!(&*self.method, "OPTIONS" | "HEAD" | "CONNECT")
-            || self.method == "GET" && is_static
+        matches!(&*self.method, "OPTIONS" | "HEAD" | "CONNECT")
+            || self.method == "GET" && (is_static || self.status == 0)
     }
 }

@@ -272,12 +272,13 @@ mod tests {
             entry(3, "GET", "http://h/app.js", 304, "x-unknown"),
             entry(3, "GET", "http://h/logo", 200, "image/png"),
             entry(3, "OPTIONS", "http://h/a", 204, ""),
-            entry(3, "POST", "http://h/aborted", -1, ""),
+            entry(3, "GET", "http://h/aborted", -1, ""),
+            entry(3, "POST", "http://h/login", 0, ""),
             entry(3, "GET", "data:text/html,a", 200, "text/html"),
         ];
         let summaries = summarize(&entries.join(","));
         let targets = Vec::from_iter(summaries.iter().filter_map(|own| own.split(' ').next()));
-        assert_eq!(targets, ["/?first", "/later"]);
+        assert_eq!(targets, ["/?first", "/later", "/login"]);
         assert!(parse(b"{\"log\": 1}").is_err_and(|error| error.contains("HAR 1.2")));
     }
 }

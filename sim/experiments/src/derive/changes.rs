@@ -8,6 +8,7 @@ use super::producers::Links;
 use super::rejection::{Rejection, VAGUE};
 use super::requests::{STYLES, Texts};
 use super::values;
+use super::vocabulary::ROLES;
 use serde_json::Value;
 use squall_config::api::{Endpoint, Place, Shape, generate_text};
 use squall_config::programs::{Argument, Capture, Config};
@@ -16,9 +17,6 @@ use squall_config::programs::{Argument, Capture, Config};
 const ADDRESSES_MAX: usize = 3;
 /// How many names from a response are added as fields.
 const NAMES_MAX: usize = 4;
-/// The fields that refer to a resource without naming its kind.
-const ROLES: [&str; 9] =
-    ["from", "to", "source", "target", "destination", "parent", "owner", "sender", "recipient"];
 
 /// What the drafts of one endpoint are made from.
 pub(super) struct Drafting<'a> {

@@ -5,6 +5,7 @@ use super::calls::{DataSet, TrialCaller};
 use super::names::{has_verb, is_procedure, suggests_creation, suggests_deletion, suggests_read};
 use super::producers::is_timestamp;
 use super::trial::ApiTrial;
+use super::vocabulary::WRITE_VERBS;
 use crate::data::Reply;
 use crate::run::caller::{PAUSE, SESSION};
 use crate::run::script::DEFAULT_WAIT;
@@ -20,11 +21,6 @@ const READS_MAX: usize = 30;
 const CHANGED_READS_MAX: usize = 3;
 /// A read that more `GET`s than this change counts requests.
 const CULPRITS_MAX: usize = 3;
-/// The verbs of writes whose effect no read may show.
-const WRITE_VERBS: [&str; 18] = [
-    "set", "update", "change", "reset", "rotate", "revoke", "refresh", "send", "start", "stop",
-    "restart", "cancel", "allow", "deny", "grant", "apply", "enable", "disable",
-];
 
 /// A response without what changes by itself.
 #[derive(PartialEq)]

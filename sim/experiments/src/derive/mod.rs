@@ -13,7 +13,7 @@
 //! | find an update's single fields, and tell reads from writes | `edits`, `effects` |
 //! | send the requests of a recording, in place of the first four | `recorded` |
 //!
-//! The conventions in `names` only suggest guesses: the responses decide.
+//! The conventions in `names` and `vocabulary` only suggest guesses: the responses decide.
 
 mod as_read;
 mod attempts;
@@ -54,6 +54,7 @@ mod trial_tests;
 #[cfg(test)]
 mod validity_tests;
 mod values;
+mod vocabulary;
 
 pub use progress::Progress;
 pub use recorded::{Account, Recording};

@@ -1,15 +1,8 @@
 //! Reads the conventions of names and paths. They only suggest guesses, which the trial then tests.
 
 use super::requests::{path_parameters, split_path};
+use super::vocabulary::{CREATION_VERBS, DELETION_VERBS, READ_VERBS, UPDATE_VERBS};
 use squall_config::api::Endpoint;
-
-const READ_VERBS: [&str; 13] = [
-    "get", "list", "read", "search", "find", "query", "lookup", "describe", "fetch", "show",
-    "count", "range", "filter",
-];
-const CREATION_VERBS: [&str; 7] = ["create", "add", "new", "insert", "register", "open", "append"];
-const UPDATE_VERBS: [&str; 7] = ["update", "edit", "set", "patch", "replace", "modify", "change"];
-const DELETION_VERBS: [&str; 4] = ["delete", "remove", "destroy", "purge"];
 
 pub(super) fn simplify(name: &str) -> String {
     name.to_lowercase().replace(|char: char| !char.is_ascii_alphanumeric(), "")

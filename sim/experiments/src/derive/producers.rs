@@ -2,6 +2,7 @@
 
 use super::names::{id_stem, last_key, noun_of, pattern_of, referred_noun, simplify, singular};
 use super::names::{suggests_creation, suggests_read};
+use super::vocabulary::NAME_KEYS;
 use crate::data::Reply;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -19,9 +20,6 @@ const SAMPLE_SIZE_MAX: usize = 8_000;
 /// The rank of a value whose key suggests neither an id nor a name.
 const UNLIKELY: u8 = 6;
 const ID_LENGTH_MAX: usize = 200;
-/// The keys that often identify a resource, apart from ids.
-const NAME_KEYS: [&str; 9] =
-    ["name", "slug", "key", "login", "username", "uid", "number", "index", "code"];
 
 pub(super) type Links = BTreeMap<String, Argument>;
 

@@ -2,6 +2,7 @@
 
 use super::fields::Slot;
 use super::names::{id_stem, simplify, singular, to_snake_case};
+use super::vocabulary::{ENVELOPE, FILLERS, NAMES_AFTER, NAMES_BEFORE, VALUES_AFTER};
 use crate::data::Reply;
 use serde_json::Value;
 use squall_config::programs::plain_text;
@@ -9,87 +10,6 @@ use std::collections::BTreeSet;
 
 /// How many characters of a response are read.
 const TEXT_MAX: usize = 1_500;
-/// The keys of common error formats, which do not name a field of the request.
-const ENVELOPE: [&str; 24] = [
-    "code",
-    "description",
-    "detail",
-    "details",
-    "errno",
-    "error",
-    "errorcode",
-    "errordescription",
-    "errormessage",
-    "errors",
-    "field",
-    "id",
-    "instance",
-    "link",
-    "loc",
-    "location",
-    "message",
-    "msg",
-    "name",
-    "path",
-    "status",
-    "title",
-    "type",
-    "url",
-];
-/// The words that surround the name of a missing field, or a list of allowed values.
-const FILLERS: [&str; 38] = [
-    "a",
-    "an",
-    "and",
-    "are",
-    "argument",
-    "attribute",
-    "be",
-    "body",
-    "error",
-    "field",
-    "fields",
-    "for",
-    "got",
-    "have",
-    "in",
-    "invalid",
-    "is",
-    "it",
-    "json",
-    "key",
-    "may",
-    "missing",
-    "must",
-    "not",
-    "of",
-    "one",
-    "or",
-    "param",
-    "parameter",
-    "property",
-    "query",
-    "request",
-    "required",
-    "string",
-    "the",
-    "this",
-    "value",
-    "values",
-];
-const NAMES_BEFORE: [&str; 7] = ["required", "must", "cannot", "can", "missing", "should", "may"];
-const NAMES_AFTER: [&str; 6] = ["missing", "required", "requires", "need", "needs", "invalid"];
-const VALUES_AFTER: [&str; 9] = [
-    "one of",
-    "must be",
-    "should be",
-    "allowed",
-    "expected",
-    "supported",
-    " valid ",
-    "either",
-    "[",
-];
 
 /// The rating of a field whose name may be in a response by chance.
 pub(super) const VAGUE: u8 = 2;

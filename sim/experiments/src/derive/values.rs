@@ -3,6 +3,7 @@
 use super::fields::{Scalar, constant};
 use super::names::simplify;
 use super::rejection::Rejection;
+use super::vocabulary::FORMS;
 use serde_json::{Value, json};
 use squall_config::api::ScalarKind;
 use squall_config::programs::Argument;
@@ -13,38 +14,6 @@ const VALUES_MAX: usize = 4;
 const LETTERS: i64 = 7;
 const LENGTH_MAX: i64 = 200;
 
-/// The forms of texts, each after the words that suggest it in a field's name or in a response.
-const FORMS: [(&[&str], &[&str]); 23] = [
-    (&["email", "mail"], &["{letters}@example.com"]),
-    (&["url", "uri", "link", "endpoint", "website"], &["https://example.com/{letters}"]),
-    (
-        &["domain", "dns", "host", "hostname", "zone", "fqdn"],
-        &["{letters}.example.com", "{letters}.example.com."],
-    ),
-    (&["uuid", "guid"], &["{uuid}"]),
-    (&["color", "colour", "hex"], &["#1a2b3c", "1a2b3c"]),
-    (&["password", "passwd", "secret"], &["Sq-1234-abcd-EFGH!"]),
-    (
-        &["date", "time", "timestamp", "expires", "expiry", "expiration", "future"],
-        &["2030-01-02T03:04:05Z", "2030-01-02"],
-    ),
-    (&["duration", "interval", "ttl", "timeout", "period"], &["60s", "259200s", "1h"]),
-    (&["cron", "schedule"], &["0 0 * * *", "0 0 0 * * *"]),
-    (&["ip", "address", "cidr", "subnet"], &["192.0.2.1", "192.0.2.0/24"]),
-    (&["algorithm", "alg"], &["sha256", "hmac-sha256", "HS256", "RS256"]),
-    (&["base64"], &["c3F1YWxs"]),
-    (&["json"], &["{}"]),
-    (&["format", "contenttype", "encoding"], &["json", "application/json"]),
-    (&["number", "numeric", "digits", "integer", "decimal", "amount", "price"], &["1", "{number}"]),
-    (&["version", "semver"], &["1.0.{number}"]),
-    (&["path", "pointer"], &["/{letters}"]),
-    (&["phone", "mobile"], &["+12025550123"]),
-    (&["currency"], &["USD"]),
-    (&["language", "locale", "lang"], &["en"]),
-    (&["country"], &["US"]),
-    (&["timezone", "tz"], &["UTC"]),
-    (&["uppercase", "capital"], &["A{number}"]),
-];
 /// The forms that are tried without a hint.
 const COMMON_FORMS: [&str; 4] = ["{letters}", "{number}", "{uuid}", ""];
 

@@ -11,6 +11,7 @@ use crate::data::requests::change;
 use crate::derive::calls::TrialCaller;
 use crate::derive::read_backs::list_leaves;
 use crate::derive::trial::ApiTrial;
+use crate::derive::vocabulary::EDIT_WORDS;
 use serde_json::Value;
 use squall_config::api::Endpoint;
 use squall_config::programs::{Declaration, plain_text};
@@ -58,7 +59,7 @@ impl Replay<'_> {
         let segments = request.list(Place::Path).zip(linked_segments);
         let ends_with_id =
             segments.filter(|(own, _)| !own.text.is_empty()).last().is_some_and(|(_, own)| *own);
-        let is_named = mentions(&self.entry.label(), "edit update settings");
+        let is_named = mentions(&self.entry.label(), EDIT_WORDS);
         matches!(&*exchange.method, "PUT" | "PATCH")
             || exchange.method == "POST" && (ends_with_id || is_named)
     }

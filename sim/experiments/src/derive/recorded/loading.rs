@@ -92,7 +92,7 @@ impl Recording {
         caller: &mut TrialCaller<'_>,
     ) -> Result<BTreeMap<String, String>, String> {
         let mut origins: Vec<&Entry> = Vec::new();
-        for entry in self.entries.iter().filter(|entry| entry.role != Role::Ignored) {
+        for entry in self.entries.iter().filter(|entry| !matches!(entry.role, Role::Ignored(_))) {
             if !origins.iter().any(|own| origin_of(own) == origin_of(entry)) {
                 origins.push(entry);
             }

@@ -3,13 +3,17 @@
 
 use super::bindings::Binding;
 use super::origins::Origin;
+use super::report::Reason;
 use super::request::{Field, Place};
 use super::template::{Template, escape_braces};
-use super::words::{has_digit, is_name_key, is_password, is_token, looks_generated, mentions};
+use super::words::{
+    contains_any, has_digit, is_name_key, is_password, is_token, looks_generated, mentions,
+};
 use super::{Content, Entry, Recording, Role};
 use crate::data::child_field;
 use crate::derive::attempts::apply_overrides;
 use crate::derive::read_backs::list_leaves;
+use crate::derive::vocabulary::{SESSION_WORDS, SIGN_UP_WORDS};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_config::api::{to_name, to_unused};
@@ -174,7 +178,7 @@ impl Login {
         }
         for entry in entries.iter_mut().filter(|entry| entry.role == Role::Read) {
             if Some(entry.exchange.path()) == login.page.as_deref() {
-                entry.role = Role::Ignored;
+                entry.role = Role::Ignored(Reason::Login);
             }
         }
         login
@@ -193,7 +197,7 @@ impl Login {
     /// Returns the names of the session's values that a field with a token may need.
     pub(super) fn list_tokens(&self, field: &Field, config: &Config) -> Vec<String> {
         let mut declared = config.captured_names();
-        declared.sort_by_key(|name| !mentions(&field.name, &name.to_lowercase()));
+        declared.sort_by_key(|name| !contains_any(&field.name, &name.to_lowercase()));
         self.tokens.get(&field.name).cloned().into_iter().chain(declared).collect()
     }
 
@@ -208,7 +212,7 @@ impl Login {
 
     fn add_account(&mut self, entries: &[Entry], sign_in: usize, form: Option<usize>) {
         let fields = entries[sign_in].request.fields.iter().filter(|field| {
-            let is_named = is_name_key(&field.name) || mentions(&field.name, "ident account");
+            let is_named = is_name_key(&field.name) || contains_any(&field.name, "ident account");
             field.place == Place::Body
                 && is_named
                 && field.value.is_string()
@@ -221,7 +225,8 @@ impl Login {
         self.add_step(entries, sign_in, "login", false);
         if let Some(sign_up) = entries.iter().rposition(|entry| entry.role == Role::SignUp) {
             let names = entries[sign_up].request.list(Place::Body);
-            let names = names.filter(|own| mentions(&own.name, "username email login handle"));
+            let names =
+                names.filter(|field| contains_any(&field.name, "username email login handle"));
             self.identities
                 .extend(names.map(|field| field.text.clone()).filter(|own| own.len() > 1));
             self.add_step(entries, sign_up, "signup", true);
@@ -389,7 +394,7 @@ impl Login {
             if let Content::Json(body) = &entry.content
                 && pointers.iter().any(|pointer| body.pointer(pointer).is_some())
             {
-                entry.role = Role::Ignored;
+                entry.role = Role::Ignored(Reason::Login);
             }
         }
     }
@@ -400,7 +405,7 @@ fn find_form(entries: &[Entry], sign_in: usize) -> Option<usize> {
     let is_form = |entry: &Entry| {
         entry.exchange.method == "GET"
             && entry.has_login_form()
-            && !mentions(entry.exchange.path(), "regist signup")
+            && !mentions(entry.exchange.path(), SIGN_UP_WORDS)
     };
     let is_own =
         |entry: &Entry| is_form(entry) && entry.exchange.path() == entries[sign_in].exchange.path();
@@ -426,7 +431,7 @@ impl Recording {
         let may_sign_up = self.login.steps.iter().any(|step| {
             let entry = &self.entries[step.entry];
             entry.role == Role::SignUp
-                || entry.role == Role::SignIn && !mentions(&entry.label(), "login signin session")
+                || entry.role == Role::SignIn && !mentions(&entry.label(), SESSION_WORDS)
         });
         [Account::Recorded].into_iter().chain(may_sign_up.then_some(Account::New)).collect()
     }

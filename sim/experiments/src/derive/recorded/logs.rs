@@ -3,10 +3,10 @@
 use super::words::is_one_of;
 use crate::derive::calls::TrialCaller;
 use crate::derive::trial::ApiTrial;
+use crate::derive::vocabulary::LOG_WORDS;
 use crate::run::caller::SESSION;
 use squall_engine::units::Span;
 
-const WORDS: &str = "log logs audit auditlog metrics stats statistics analytics status";
 /// How long a service may buffer its log.
 const FLUSH: Span = Span::secs(10);
 
@@ -16,7 +16,7 @@ impl ApiTrial<'_> {
         let mut logs = Vec::new();
         for (name, read) in self.progress.working.iter().filter(|(_, own)| own.is_get()) {
             let path = read.line().split('?').next().unwrap_or_default();
-            let is_named = path.split('/').any(|segment| is_one_of(segment, WORDS));
+            let is_named = path.split('/').any(|segment| is_one_of(segment, LOG_WORDS));
             if !is_named || !self.is_recorded(name) || self.progress.is_needed(name) {
                 continue;
             }

@@ -1,6 +1,6 @@
 //! Merges the recorded requests that differ only in their ids and values, and names them.
 
-use super::report::Omissions;
+use super::report::{Omissions, Reason};
 use super::request::Place;
 use super::template::escape_segment;
 use super::words::{has_digit, is_one_of, is_selector};
@@ -69,6 +69,7 @@ pub(super) fn merge(entries: &mut [Entry], omissions: &mut Omissions) -> Vec<Ope
         if let Some(operation) = entry.operation {
             operations[operation].entries.push(index);
         } else if variants.len() >= limit {
+            omissions.add(Reason::Variant, entry);
             // A later request can still use the result of a similar write.
             entry.operation = (entry.role == Role::Write).then(|| variants[0].1);
         } else if operations.len() == OPERATIONS_MAX {

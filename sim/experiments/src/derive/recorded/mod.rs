@@ -39,7 +39,7 @@ pub(super) use replay::Attempt;
 use bindings::{Binder, Binding};
 use login::Login;
 use origins::Tracer;
-use report::Omissions;
+use report::{Omissions, Reason};
 use request::Request;
 use serde_json::Value;
 use squall_config::api::{Exchange, Page, Source};
@@ -49,7 +49,7 @@ use squall_config::programs::Config;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Role {
     /// Only its response is of use, as a source of tokens and as evidence of existing data.
-    Ignored,
+    Ignored(Reason),
     SignUp,
     SignIn,
     Read,
@@ -106,6 +106,7 @@ impl Recording {
         }
         let mut login = Login::new(&mut entries, config);
         let mut operations = merging::merge(&mut entries, &mut omissions);
+        omissions.add_unused(&entries, &login);
         if operations.is_empty() {
             return Err(omissions.explain_emptiness());
         }

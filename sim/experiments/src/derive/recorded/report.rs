@@ -1,12 +1,41 @@
 //! Tells the user what a recording lacks, and what to do about it.
 
+use super::login::Login;
 use super::origins::Origin;
 use super::request::Place;
 use super::words::{has_digit, is_id_key};
-use super::{Content, Operation, Recording, Role};
+use super::{Content, Entry, Operation, Recording, Role};
 use crate::derive::failures::join_names;
 use crate::derive::trial::ApiTrial;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Why a recorded request is no operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reason {
+    Stream,
+    FailedWrite,
+    FailedRead,
+    Aborted,
+    Redirect,
+    Login,
+    Logout,
+    Variant,
+}
+
+impl Reason {
+    fn describe(self) -> &'static str {
+        match self {
+            Reason::Stream => "event streams, WebSockets and what depends on them",
+            Reason::FailedWrite => "writes that failed in the recording",
+            Reason::FailedRead => "reads that failed in the recording",
+            Reason::Aborted => "writes without a recorded response",
+            Reason::Redirect => "redirected requests",
+            Reason::Login => "requests that the session's login replaces",
+            Reason::Logout => "the logout",
+            Reason::Variant => "further requests with other fields",
+        }
+    }
+}
 
 /// What the analysis of a recording has left out.
 #[derive(Default)]
@@ -15,9 +44,10 @@ pub(super) struct Omissions {
     pub(super) other_hosts: usize,
     /// The number of requests beyond the limit on operations.
     pub(super) excess: usize,
-    pub(super) streams: BTreeSet<String>,
-    /// The writes that never succeeded in the recording.
-    pub(super) failed: BTreeSet<String>,
+    /// The labels of the requests that are neither an operation nor a step of the login.
+    unused: BTreeMap<Reason, BTreeSet<String>>,
+    /// The label of the sign-in, if the recording lacks the body of its response.
+    empty_sign_in: Option<String>,
     /// The fields and headers with a token that no response has given.
     pub(super) tokens: BTreeSet<String>,
 }
@@ -27,8 +57,34 @@ fn join(names: &BTreeSet<String>) -> String {
 }
 
 impl Omissions {
+    pub(super) fn add(&mut self, reason: Reason, entry: &Entry) {
+        self.unused.entry(reason).or_default().insert(entry.label());
+    }
+
+    /// Adds the requests whose route has neither an operation nor a step of the login.
+    pub(super) fn add_unused(&mut self, entries: &[Entry], login: &Login) {
+        let steps = login.steps.iter().map(|step| &entries[step.entry]);
+        let operations = entries.iter().filter(|entry| entry.is_operation());
+        let used = BTreeSet::from_iter(operations.chain(steps.clone()).map(Entry::label));
+        for entry in entries {
+            let reason = match entry.role {
+                Role::Ignored(reason) => reason,
+                Role::SignIn | Role::SignUp => Reason::Login,
+                Role::Read | Role::Write => continue,
+            };
+            if matches!(reason, Reason::Stream | Reason::Logout) || !used.contains(&entry.label()) {
+                self.add(reason, entry);
+            }
+        }
+        for step in steps.filter(|step| step.role == Role::SignIn) {
+            if step.exchange.content.is_empty() && matches!(step.exchange.status, 200 | 201) {
+                self.empty_sign_in = Some(step.label());
+            }
+        }
+    }
+
     fn describe(&self) -> Vec<String> {
-        let Omissions { other_hosts, excess, streams, failed, tokens } = self;
+        let Omissions { other_hosts, excess, unused, empty_sign_in, tokens } = self;
         let mut lines = Vec::new();
         if *other_hosts > 0 {
             lines.push(format!("left out: the requests to other hosts ({other_hosts})"));
@@ -38,14 +94,18 @@ impl Omissions {
                 "left out: {excess} requests, because there are too many operations"
             ));
         }
-        if !streams.is_empty() {
-            let kinds = "event streams, WebSockets and what depends on them";
-            lines.push(format!("left out: {kinds}: {}", join(streams)));
+        for (reason, labels) in unused {
+            lines.push(format!("left out: {}: {}", reason.describe(), join(labels)));
         }
-        if !failed.is_empty() {
-            lines.push(format!("left out: writes that failed in the recording: {}", join(failed)));
-        }
-        if !tokens.is_empty() {
+        if let Some(sign_in) = empty_sign_in
+            && !tokens.is_empty()
+        {
+            lines.push(format!(
+                "not reused: the recorded {}. The recording lacks the body of the response to \
+                 `{sign_in}`; record it with a proxy, or declare `config.session`",
+                join(tokens)
+            ));
+        } else if !tokens.is_empty() {
             lines.push(format!(
                 "not reused: the recorded {}. Begin the recording before you sign in, or declare \
                  `config.session`",
@@ -65,7 +125,7 @@ impl Omissions {
 impl Recording {
     /// Returns true if no request has a cookie or a credential, although the user has signed in.
     fn is_sanitized(&self) -> bool {
-        let has_credential = |name: &str| super::words::mentions(name, "cookie auth token");
+        let has_credential = |name: &str| super::words::contains_any(name, "cookie auth token");
         let mut headers = self.entries.iter().flat_map(|entry| entry.exchange.headers.iter());
         self.entries.iter().any(|entry| entry.role == Role::SignIn)
             && !headers.any(|(name, _)| has_credential(name) && !name.starts_with(':'))
@@ -96,7 +156,7 @@ impl Recording {
             .next()
             .map(|name| format!(" For another password, set `config.session.secrets.{name}`."));
         format!(
-            "the recorded login does not work: {problem}\n  Each run starts with a fresh project. \
+            "the recorded login does not work: {problem}. Each run starts with a fresh project. \
              Create the recording's account in it with an `init` command.{}",
             other.unwrap_or_default()
         )

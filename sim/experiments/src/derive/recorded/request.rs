@@ -1,6 +1,6 @@
 //! Splits a recorded request into its fields.
 
-use super::words::{is_one_of, mentions};
+use super::words::{contains_any, is_one_of};
 use serde_json::Value;
 use squall_config::api::{Exchange, FORM, JSON, generate_file};
 use squall_config::programs::{Argument, is_header_name, percent_decode};
@@ -150,7 +150,8 @@ impl Request {
                 || name.to_ascii_lowercase().starts_with("sec-")
                 || name.eq_ignore_ascii_case("accept") && value == "*/*";
             // A browser lists many alternatives after the type that it wants.
-            let value = if mentions(value, "texthtmlapplication") { "text/html" } else { value };
+            let value =
+                if contains_any(value, "texthtmlapplication") { "text/html" } else { value };
             if is_header_name(name) && !is_dropped {
                 request.add_field(Position::new(Place::Header).member(name), value.into());
             }
@@ -249,14 +250,15 @@ impl Request {
     fn add_body(&mut self, exchange: &Exchange) -> Body {
         let (Exchange { headers, body, .. }, position) = (exchange, Position::new(Place::Body));
         let media_type = headers.media_type();
-        let is_text = media_type.is_empty() || mentions(&media_type, "json form text xml graphql");
+        let is_text =
+            media_type.is_empty() || contains_any(&media_type, "json form text xml graphql");
         if let Some(boundary) = headers.boundary() {
             let parts = self.add_parts(body, boundary);
             if parts.is_empty() {
                 self.problem = Some("Playwright omits a body with a file; record it without one");
             }
             return Body::Multipart(parts);
-        } else if mentions(&media_type, "grpc proto") && !media_type.ends_with("json") {
+        } else if contains_any(&media_type, "grpc proto") && !media_type.ends_with("json") {
             self.problem = Some("its body is protobuf; add the `.proto` files with `--api`");
             return Body::Empty;
         } else if !is_text && exchange.method != "GET" {

@@ -1,10 +1,13 @@
 //! Keeps the requests of the application itself, and decides what each is used for.
 
 use super::merging::list_selectors;
-use super::report::Omissions;
+use super::report::{Omissions, Reason};
 use super::request::{Place, Request};
-use super::words::{has_digit, is_password, is_token, looks_generated, mentions};
+use super::words::{contains_any, has_digit, is_password, is_token, looks_generated, mentions};
 use super::{Content, Entry, Role};
+use crate::derive::vocabulary::{
+    AUTHENTICATION_WORDS, LOGOUT_WORDS, RESET_WORDS, SIGN_IN_WORDS, SIGN_UP_WORDS,
+};
 use squall_config::api::{Exchange, Page, Source};
 use squall_config::programs::{Config, LOCAL_HOSTS, path_of_url};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +19,6 @@ const ANALYSED_MAX: usize = 12 << 20;
 const ANALYSED_FREELY: usize = 6 << 20;
 const RESPONSES_PER_ROUTE: usize = 3;
 const NOT_MODIFIED: u16 = 304;
-const LOGIN_WORDS: &str = "login logon signin session auth token";
 
 pub(super) fn is_local(host: &str, config: &Config) -> bool {
     LOCAL_HOSTS.contains(&host)
@@ -30,13 +32,14 @@ fn drop_other_hosts(exchanges: &mut Vec<Exchange>, config: &Config) {
     let is_own = |exchange: &Exchange| {
         is_local(exchange.host(), config) || Source::new(&exchange.source).is_test(config)
     };
-    if exchanges.iter().any(is_own) {
+    // A development server has a local WebSocket for reloads, whatever the application's host.
+    if exchanges.iter().any(|exchange| is_own(exchange) && !exchange.is_stream()) {
         return exchanges.retain(is_own);
     }
     // Beacons are many, but their responses are empty.
     let mut counts = BTreeMap::<String, usize>::new();
     for exchange in exchanges.iter() {
-        let has_data = mentions(&exchange.response_headers.media_type(), "json html");
+        let has_data = contains_any(&exchange.response_headers.media_type(), "json html");
         *counts.entry(exchange.host().to_string()).or_default() += usize::from(has_data);
     }
     let (host, _) = counts.into_iter().max_by_key(|(_, count)| *count).unwrap_or_default();
@@ -104,10 +107,10 @@ impl Entry {
         if let Content::Page(page) = &self.content { page.list_errors() } else { Vec::new() }
     }
 
-    fn is_logout(&self) -> bool {
+    fn suggests_logout(&self) -> bool {
         let last = self.exchange.target.trim_end_matches('/').rsplit('/').next();
         let name = self.request.graphql.as_ref().map(|own| own.name.as_str()).or(last);
-        mentions(name.unwrap_or_default(), "logout signout logoff")
+        mentions(name.unwrap_or_default(), LOGOUT_WORDS)
     }
 
     /// Returns true if the response has a cookie, or something that is named like a token.
@@ -116,12 +119,12 @@ impl Entry {
         let is_json = matches!(self.content, Content::Json(_));
         headers.get("set-cookie").is_some()
             || headers.iter().any(|(name, value)| is_token(name, &value.replace(' ', ""), true))
-            || is_json && mentions(&self.exchange.content, "token jwt session")
+            || is_json && contains_any(&self.exchange.content, "token jwt session")
     }
 }
 
 /// Leaves out the streams, and the requests with their path or with a value that only they gave.
-fn drop_streams(entries: &mut [Entry], omissions: &mut Omissions) {
+fn drop_streams(entries: &mut [Entry]) {
     let streams = (0..entries.len()).filter(|index| entries[*index].exchange.is_stream());
     let streams = Vec::from_iter(streams);
     for index in 0..entries.len() {
@@ -144,8 +147,7 @@ fn drop_streams(entries: &mut [Entry], omissions: &mut Omissions) {
                 .iter()
                 .any(|field| looks_generated(&field.text) && is_only_streamed(&field.text));
         if entry.exchange.is_stream() || shares_path || needs_stream {
-            omissions.streams.insert(entry.label());
-            entries[index].role = Role::Ignored;
+            entries[index].role = Role::Ignored(Reason::Stream);
         }
     }
 }
@@ -160,7 +162,7 @@ fn shows_new_error(entry: &Entry, earlier: &[Entry]) -> bool {
 }
 
 /// Leaves out the requests that have failed. If a form redirects on success, a page is a failure.
-fn drop_failures(entries: &mut [Entry], omissions: &mut Omissions) {
+fn drop_failures(entries: &mut [Entry]) {
     let identify = |entry: &Entry| entry.label() + &list_selectors(entry).concat();
     let redirecting = entries.iter().filter(|entry| entry.exchange.redirect().is_some());
     let redirecting = BTreeSet::from_iter(redirecting.map(identify));
@@ -175,14 +177,10 @@ fn drop_failures(entries: &mut [Entry], omissions: &mut Omissions) {
             && is_page
             && (redirecting.contains(&identify(entry)) || shows_new_error(entry, earlier));
         if entry.has_failed() || is_rejected_form {
-            if entry.role == Role::Write {
-                omissions.failed.insert(entry.label());
-            }
-            entry.role = Role::Ignored;
+            let is_write = entry.role == Role::Write;
+            entry.role =
+                Role::Ignored(if is_write { Reason::FailedWrite } else { Reason::FailedRead });
         }
-    }
-    for entry in entries.iter().filter(|entry| entry.role == Role::Write) {
-        omissions.failed.remove(&entry.label());
     }
 }
 
@@ -191,7 +189,8 @@ fn find_sign_in(entries: &[Entry]) -> Option<String> {
     let first_write = entries.iter().position(|entry| entry.role == Role::Write);
     let rate = |(index, entry): (usize, &Entry)| {
         let label = entry.label();
-        let is_named = mentions(&label, LOGIN_WORDS) && !mentions(&label, "regist signup reset");
+        let is_other = mentions(&label, SIGN_UP_WORDS) || mentions(&label, RESET_WORDS);
+        let is_named = mentions(&label, AUTHENTICATION_WORDS) && !is_other;
         let (passwords, is_write) = (entry.list_passwords().count(), entry.role == Role::Write);
         let is_first = first_write.is_none_or(|first| index <= first);
         let has_arguments = is_write || !entry.request.query.is_empty();
@@ -199,10 +198,11 @@ fn find_sign_in(entries: &[Entry]) -> Option<String> {
             _ if !entry.is_operation() => return None,
             1 if is_named && is_write => 0,
             1.. if is_first && is_write && entry.gives_credential() => 1,
-            0 if is_first && has_arguments && mentions(&label, "login signin") => 2,
+            1 if is_write && !is_other && contains_any(&label, SIGN_IN_WORDS) => 2,
+            0 if is_first && has_arguments && mentions(&label, SIGN_IN_WORDS) => 3,
             _ => return None,
         };
-        (rank < 2 || entry.gives_credential()).then_some((rank, index))
+        (passwords > 0 || entry.gives_credential()).then_some((rank, index))
     };
     let (_, index) = entries.iter().enumerate().filter_map(rate).min()?;
     Some(entries[index].label())
@@ -219,7 +219,8 @@ fn mark_login(entries: &mut [Entry]) {
             let next = entries[index + 1..].iter().find(|own| Some(own.exchange.path()) == target);
             let leads_back = target == Some(entry.exchange.path()) && next.is_none()
                 || next.is_some_and(Entry::has_login_form);
-            entries[index].role = if leads_back { Role::Ignored } else { Role::SignIn };
+            entries[index].role =
+                if leads_back { Role::Ignored(Reason::FailedWrite) } else { Role::SignIn };
         }
     }
     let is_sign_in = |entry: &Entry| entry.role == Role::SignIn;
@@ -233,7 +234,7 @@ fn mark_login(entries: &mut [Entry]) {
     }
     for entry in earlier.iter_mut().chain(later) {
         if entry.exchange.method == "DELETE" && entry.exchange.path() == sign_in.exchange.path() {
-            entry.role = Role::Ignored;
+            entry.role = Role::Ignored(Reason::Logout);
         }
     }
 }
@@ -242,6 +243,38 @@ impl Entry {
     pub(super) fn has_login_form(&self) -> bool {
         let is_password = |name: &String| is_password(name, "any");
         matches!(&self.content, Content::Page(page) if page.inputs().keys().any(is_password))
+    }
+}
+
+/// Leaves out each request that is named like a logout, if the session's writes end with it. The
+/// trial tests the others as it does any operation.
+fn drop_logouts(entries: &mut [Entry]) {
+    let mut has_later_write = false;
+    for entry in entries.iter_mut().rev() {
+        match entry.role {
+            Role::SignIn | Role::SignUp => has_later_write = false,
+            Role::Read | Role::Write if entry.suggests_logout() && !has_later_write => {
+                entry.role = Role::Ignored(Reason::Logout);
+            }
+            Role::Write => has_later_write = true,
+            Role::Read | Role::Ignored(_) => {}
+        }
+    }
+}
+
+/// Firefox writes status 0 for a request that a navigation follows. Such a request has likely
+/// succeeded if it has a password or a part of its response.
+fn restore_status(entry: &mut Entry) {
+    let Exchange { response_headers, content, .. } = &entry.exchange;
+    if response_headers.get("location").is_some() {
+        entry.exchange.status = 302;
+    } else if !content.is_empty()
+        || entry.gives_credential()
+        || entry.list_passwords().next().is_some()
+    {
+        entry.exchange.status = 200;
+    } else {
+        entry.role = Role::Ignored(Reason::Aborted);
     }
 }
 
@@ -268,17 +301,16 @@ pub(super) fn select(
             entries.push(Entry { exchange, request, content, role, linked_segments, operation });
         }
     }
-    drop_streams(&mut entries, omissions);
-    drop_failures(&mut entries, omissions);
-    for entry in entries.iter_mut().filter(|entry| entry.is_logout()) {
-        entry.role = Role::Ignored;
-    }
+    entries.iter_mut().filter(|entry| entry.exchange.status == 0).for_each(restore_status);
+    drop_streams(&mut entries);
+    drop_failures(&mut entries);
     mark_login(&mut entries);
+    drop_logouts(&mut entries);
     for entry in entries.iter_mut().filter(|entry| entry.is_operation()) {
         // The browser has sent such a request again, to the target.
         let is_moved = matches!(entry.exchange.status, 307 | 308);
         if is_moved || entry.role == Role::Read && entry.exchange.redirect().is_some() {
-            entry.role = Role::Ignored;
+            entry.role = Role::Ignored(Reason::Redirect);
         }
     }
     entries

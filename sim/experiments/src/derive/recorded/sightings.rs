@@ -219,7 +219,7 @@ impl Scanner<'_> {
 impl Sightings {
     pub(super) fn new(entries: &[Entry]) -> Sightings {
         let mut all = BTreeMap::new();
-        let requests = entries.iter().filter(|entry| entry.role != Role::Ignored);
+        let requests = entries.iter().filter(|entry| !matches!(entry.role, Role::Ignored(_)));
         for Field { text, .. } in requests.flat_map(|entry| &entry.request.fields) {
             if (1..TEXT_LENGTH_MAX).contains(&text.len()) && !all.contains_key(text) {
                 all.insert(text.clone(), Vec::new());

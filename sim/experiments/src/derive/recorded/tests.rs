@@ -322,3 +322,38 @@ fn token_for_one_request_is_read_again_for_each() {
     "#]]
     .assert_eq(&replay(&format!("{LOGIN}{requests}"), forms).summarize());
 }
+
+#[test]
+fn each_request_is_an_operation_or_has_a_reason() {
+    let requests = "
+        POST /devices/logout | | 200
+        POST /visits | | 200
+        POST /catalog-offers | | 200
+        GET /missing | | 404
+        POST /beacon | | 000
+        POST /sign_out | | 204";
+    let tried = replay(&format!("{LOGIN}{requests}"), |_, _| (200, Value::Null));
+    let names = ["login", "post-catalog-offers", "post-devices-logout", "post-visits"];
+    assert_eq!(Vec::from_iter(tried.operations.keys()), names);
+    for text in ["recording: GET /missing", "response: POST /beacon", "logout: POST /sign_out"] {
+        assert!(tried.report.contains(text), "{}", tried.report);
+    }
+}
+
+const TAG: &str = r#"
+    POST /tags Authorization:Bearer recorded-token-1 | {"name": "urgent"} | 204"#;
+
+#[test]
+fn login_without_a_status_works_and_a_missing_body_is_named() {
+    let tried = replay(&(LOGIN.replace("| 200", "| 000") + TAG), tracker);
+    assert_eq!(tried.session["headers"]["Authorization"], "Bearer {login-authorization}");
+    let without_body = LOGIN.replace(r#"{"token": "recorded-token-1"}"#, "");
+    let Tried { report, .. } = replay(&(without_body + TAG), tracker);
+    assert!(report.contains("lacks the body of the response to `POST /login`"), "{report}");
+}
+
+#[test]
+fn local_websocket_does_not_hide_the_host_of_the_application() {
+    let requests = "GET http://web.test/tags | | 200 {}\nGET ws://localhost:5173/ | | 101";
+    assert!(replay(requests, tracker).operations.contains_key("get-tags"));
+}

@@ -1,7 +1,10 @@
 //! Reads the conventions of recorded names and values. They only suggest guesses.
 
-use crate::derive::names::{id_stem, noun_of_path, simplify};
+use crate::derive::names::{id_stem, noun_of_path, simplify, to_snake_case};
 use crate::derive::recorded::template::escape_braces;
+use crate::derive::vocabulary::{
+    ID_KEYS, NAME_ENDINGS, PASSWORD_PARTS, SELECTOR_KEYS, TOKEN_HEADER_PARTS, TOKEN_PARTS,
+};
 
 /// A number with more digits is unlikely to occur twice by chance.
 const SHORT_DIGITS_MAX: usize = 7;
@@ -12,10 +15,19 @@ const FIXED_LENGTH_MIN: usize = 12;
 /// The length of `{letters}`.
 const LETTERS: usize = 7;
 
-/// Returns true if `name` contains one of `words`, whatever its case and its separators.
-pub(super) fn mentions(name: &str, words: &str) -> bool {
+/// Returns true if `name` contains one of `words`, whatever its case and its separators. This
+/// suits media types, and credentials such as `csrfmiddlewaretoken`, which must never be missed.
+pub(super) fn contains_any(name: &str, words: &str) -> bool {
     let name = simplify(name);
     words.split(' ').any(|word| name.contains(word))
+}
+
+/// Returns true if one of `words` is a whole word of `name`, or two of them, as in `sign_out`.
+pub(super) fn mentions(name: &str, words: &str) -> bool {
+    let name = to_snake_case(name);
+    let parts = Vec::from_iter(name.split(|char: char| !char.is_ascii_alphabetic()));
+    let mut phrases = parts.windows(1).chain(parts.windows(2)).map(<[_]>::concat);
+    phrases.any(|phrase| is_one_of(&phrase, words))
 }
 
 pub(super) fn is_one_of(name: &str, words: &str) -> bool {
@@ -24,8 +36,7 @@ pub(super) fn is_one_of(name: &str, words: &str) -> bool {
 }
 
 pub(super) fn is_password(name: &str, text: &str) -> bool {
-    let is_named =
-        mentions(name, "password passwd passphrase pwd secret") || simplify(name) == "pass";
+    let is_named = contains_any(name, PASSWORD_PARTS) || simplify(name) == "pass";
     is_named && text.len() > 1 && !is_flag(text)
 }
 
@@ -35,25 +46,24 @@ pub(super) fn is_flag(text: &str) -> bool {
 
 /// Returns true if a field or a header is named like a token, and has a value that may be one.
 pub(super) fn is_token(name: &str, text: &str, is_header: bool) -> bool {
-    let is_named = mentions(name, "csrf xsrf nonce token apikey sesskey")
-        || is_header && mentions(name, "auth session secret access");
+    let is_named =
+        contains_any(name, TOKEN_PARTS) || is_header && contains_any(name, TOKEN_HEADER_PARTS);
     is_named && text.len() >= TOKEN_LENGTH_MIN && !text.contains(char::is_whitespace)
 }
 
 /// Returns true for a field that selects what a request does, where the path does not.
 pub(super) fn is_selector(name: &str) -> bool {
-    is_one_of(name, "action act op operation method cmd command intent do route controller module")
+    is_one_of(name, SELECTOR_KEYS)
 }
 
 pub(super) fn is_id_key(name: &str) -> bool {
-    id_stem(name).is_some() || is_one_of(name, "pk iid uid number index ids")
+    id_stem(name).is_some() || is_one_of(name, ID_KEYS)
 }
 
 /// Returns true for a field whose text often identifies its resource.
 pub(super) fn is_name_key(name: &str) -> bool {
-    let ends = "name slug key id title path url code email login handle label alias tag topic user";
     let name = simplify(name);
-    ends.split(' ').any(|end| name.ends_with(end))
+    NAME_ENDINGS.split(' ').any(|end| name.ends_with(end))
 }
 
 pub(super) fn has_digit(text: &str) -> bool {
