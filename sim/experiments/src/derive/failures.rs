@@ -6,10 +6,8 @@ use super::names::{
 };
 use super::progress::Omission;
 use super::trial::ApiTrial;
-use serde_json::Value;
 use squall_config::api::Endpoint;
-use squall_config::programs::Argument;
-use squall_config::toml::{format_key, format_value};
+use squall_config::toml::format_key;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -73,28 +71,10 @@ impl Failure<'_> {
             || self.find_missing_id().is_some_and(|prefix| prefix.ends_with(&noun))
     }
 
-    /// Returns a `--set` that repeats the argument or the body which was rejected, for editing.
+    /// Returns a `--set` for the argument that the response names. The user fills in its value.
     fn format_override(&self) -> Option<String> {
-        let Omission { declaration, field, .. } = self.omission;
-        let argument = field.as_ref().and_then(|name| Some((name, declaration.args.get(name)?)));
-        let (key, value): (String, Value) = match argument {
-            Some((name, Argument::Text(pattern))) => {
-                (format!("args.{name}.text"), pattern.as_str().into())
-            }
-            Some((name, Argument::Choice(values))) => {
-                (format!("args.{name}.choice"), values.clone().into())
-            }
-            None if field.is_some() => {
-                (format!("args.{}.choice", field.as_ref()?), vec![""].into())
-            }
-            _ if declaration.has_request() => {
-                ("body".to_string(), declaration.body.as_deref().unwrap_or("{}").into())
-            }
-            _ => return None,
-        };
-        let name = format_key(&self.endpoint.name);
-        let setting = format!("config.operations.{name}.{key}={}", format_value(&value));
-        Some(format!("--set '{}'", setting.replace('\'', "'\\''")))
+        let (name, field) = (format_key(&self.endpoint.name), self.omission.field.as_ref()?);
+        Some(format!("--set 'config.operations.{name}.args.{field}.choice=[VALUE]'"))
     }
 
     fn describe_creation(&self, blocked: &[Failure<'_>]) -> Vec<String> {

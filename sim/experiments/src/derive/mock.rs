@@ -1,6 +1,6 @@
 //! [`Services`] in memory, for tests of the trial.
 
-use super::{Account, ApiTrial, Recording, Services, Stop};
+use super::{Account, ApiTrial, CallCounts, Dependency, Recording, Services, Stop};
 use crate::data::{Call, Class, NO_SESSION, Reply};
 use crate::run::system::Client;
 use serde::Deserialize;
@@ -24,6 +24,7 @@ pub(super) struct Request<'a> {
 }
 
 /// Returns the status and the body of a response. The state is an empty object after each boot.
+/// A handler sets its key `calls` to the number of calls that the request makes to a database.
 pub(super) type Handler = fn(&mut Value, &Request<'_>) -> (u16, Value);
 
 struct Mock<'a> {
@@ -37,6 +38,18 @@ struct Mock<'a> {
     login_steps: VecDeque<Call>,
     reply: Reply,
     requests: usize,
+    calls: CallCounts,
+}
+
+impl Mock<'_> {
+    fn add_calls(&mut self, client: &str, server: &str, count: usize) {
+        let dependency = Dependency { client: client.into(), server: server.into() };
+        *self.calls.entry(dependency).or_default() += count;
+    }
+
+    fn take_number(&mut self, key: &str) -> Option<u64> {
+        self.state.as_object_mut()?.remove(key)?.as_u64()
+    }
 }
 
 impl Client for Mock<'_> {
@@ -80,6 +93,12 @@ impl Client for Mock<'_> {
             ["GET", "description"] => (200, self.description.into()),
             _ => (self.handler)(&mut self.state, &request),
         };
+        if let Some(count) = self.take_number("calls") {
+            self.add_calls("web", "db:5432", count as usize);
+        }
+        if declaration.server.as_deref() == Some("www:80") {
+            self.add_calls("www", "web:80", 1);
+        }
         let etag = body.as_object_mut().and_then(|members| members.remove("ETag"));
         if let Some((list, key)) = declaration.lookup() {
             let row = body.pointer(list).and_then(|list| find_item(list, &value_of(key)));
@@ -118,7 +137,11 @@ impl Client for Mock<'_> {
 
 impl Services for Mock<'_> {
     fn servers(&mut self) -> Vec<String> {
-        vec!["web:80".to_string()]
+        self.config.programs.keys().map(|kind| format!("{kind}:80")).collect()
+    }
+
+    fn take_calls(&mut self) -> CallCounts {
+        std::mem::take(&mut self.calls)
     }
 
     fn has_method(&mut self, _: &str, _: &str) -> bool {
@@ -156,7 +179,7 @@ pub(super) struct Setting<'a> {
     pub(super) paths: &'a str,
     pub(super) recording: Vec<Exchange>,
     pub(super) handler: Handler,
-    /// Further keys of `config`.
+    /// Further keys of `config`. A program `www` forwards its requests to `web`.
     pub(super) config: Value,
     /// Whether the trial is stopped, stored and resumed after each task.
     pub(super) is_interrupted: bool,
@@ -172,7 +195,7 @@ impl<'a> Setting<'a> {
             self.config["api"] = json!(["http://web:80/description"]);
         }
         let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/src/derive").as_ref();
-        self.config["programs"] = json!({ "web": { "command": ["web"] } });
+        self.config["programs"]["web"] = json!({ "command": ["web"] });
         let (mut config, overrides) =
             (Config::deserialize(&self.config).unwrap(), &self.config["operations"]);
         let recording = (!self.recording.is_empty())
@@ -197,6 +220,7 @@ impl<'a> Setting<'a> {
                 login_steps: VecDeque::new(),
                 reply: Reply::default(),
                 requests: 0,
+                calls: CallCounts::new(),
             };
             let flow = if self.is_interrupted {
                 ControlFlow::Break(())

@@ -64,11 +64,23 @@ pub use trial::{ApiTrial, OnProgress, Stop};
 use crate::data::Call;
 use crate::run::system::Client;
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 
 /// The status that [`Services`] give an error inside a 2xx. It suggests the most kinds of change.
 pub const STATUS_OF_ERROR_IN_BODY: u16 = 400;
 
 type Args = Map<String, Value>;
+
+/// The calls from one kind of node to a port of another node.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Dependency {
+    pub client: String,
+    /// `KIND:PORT`.
+    pub server: String,
+}
+
+/// How many messages with data the programs have sent to each other's servers.
+pub type CallCounts = BTreeMap<Dependency, usize>;
 
 /// The programs of a scenario while they run without faults.
 pub trait Services: Client {
@@ -80,6 +92,8 @@ pub trait Services: Client {
     fn begin_account(&mut self);
     /// Sets the calls with which the session's login continues.
     fn set_login_steps(&mut self, steps: Vec<Call>);
+    /// Returns the calls between programs since this method was last called.
+    fn take_calls(&mut self) -> CallCounts;
     /// Describes how a program has failed, if one has.
     fn failure(&self) -> Option<String>;
     /// If that failure is a crash, and no orderly exit, returns the last call before it.

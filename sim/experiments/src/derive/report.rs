@@ -1,7 +1,7 @@
 //! Turns a finished trial into settings, and into lines for the user.
 
 use super::failures::join_names;
-use super::names::suggests_read;
+use super::names::{last_key, suggests_read};
 use super::trial::ApiTrial;
 use serde_json::{Map, Value, json};
 use squall_config::api::Endpoint;
@@ -139,6 +139,8 @@ impl ApiTrial<'_> {
             format!("  writes that succeed: {written} of {}", writes.len()),
             format!("  read back: {checked}"),
         ];
+        lines.extend_from_slice(&self.server_notes);
+        lines.extend(self.describe_namesakes());
         lines.extend(self.progress.success.iter().map(|mark| {
             let table = format_value(&json!(mark));
             format!("  learned `config.success = {table}`: a 2xx with another value is a rejection")
@@ -172,6 +174,18 @@ impl ApiTrial<'_> {
             lines.extend(ADVICE.map(String::from));
         }
         lines
+    }
+
+    /// Gives the service of each gRPC method whose name several services have.
+    fn describe_namesakes(&self) -> Vec<String> {
+        let mut by_method = BTreeMap::<&str, Vec<String>>::new();
+        for Endpoint { name, path, .. } in
+            self.endpoints.iter().filter(|endpoint| endpoint.is_grpc())
+        {
+            by_method.entry(last_key(path)).or_default().push(format!("{name} is {path}"));
+        }
+        let shared = by_method.into_values().filter(|methods| methods.len() > 1);
+        shared.map(|methods| format!("  gRPC: {}", methods.join(", "))).collect()
     }
 
     /// Describes the parts of the descriptions that the requests lack.

@@ -1,7 +1,7 @@
 //! Loads the entries of `config.api`, and finds the service that each describes.
 
-use super::Args;
 use super::calls::TrialCaller;
+use super::{Args, CallCounts};
 use crate::data::{NO_SESSION, Reply};
 use crate::run::caller::SESSION;
 use serde_json::Value;
@@ -35,11 +35,27 @@ struct Candidate {
     /// Whether the URL of the description, or `config.asks`, names this server.
     is_named: bool,
     is_published: bool,
+    /// The calls between programs while this server was rated.
+    calls: CallCounts,
+    /// The servers that fit equally well, and to which this one forwards.
+    backends: Vec<String>,
 }
 
 impl Candidate {
     fn kind(&self) -> &str {
         self.server.split(':').next().unwrap_or_default()
+    }
+
+    fn forwards_to(&self, other: &Candidate) -> bool {
+        self.calls.keys().any(|call| call.client == self.kind())
+            && self.calls.keys().any(|call| call.server == other.server)
+    }
+
+    /// Tells the user about the choice of a gateway.
+    fn describe_choice(&self, place: &str) -> Option<String> {
+        let (gateway, backend) = (&self.server, self.backends.first()?);
+        let advice = format!("to bypass it, use `--api {backend}={place}`");
+        Some(format!("  chose the gateway {gateway}, which forwards to {backend}; {advice}"))
     }
 
     /// Higher is better. A named server wins unless it has none of the endpoints.
@@ -118,12 +134,13 @@ fn fetch(
     openapi::read(&root, earlier).map_err(|problem| format!("{url}: {problem}"))
 }
 
-/// Appends an entry's endpoints to `all`, with their servers.
+/// Appends an entry's endpoints to `all`, with their servers, and lines for the report to `notes`.
 pub(super) fn load(
     source: Source<'_>,
     caller: &mut TrialCaller<'_>,
     directory: &Path,
     all: &mut Vec<Endpoint>,
+    notes: &mut Vec<String>,
 ) -> Result<(), String> {
     let description = if source.is_url() {
         fetch(source.place, caller, all)?
@@ -134,8 +151,9 @@ pub(super) fn load(
     };
     match description {
         Description::Http { endpoints, bases } => {
-            let Candidate { server, fit, .. } =
-                find_http_server(source, source.place, caller, &endpoints, &bases)?;
+            let found = find_http_server(source, source.place, caller, &endpoints, &bases)?;
+            notes.extend(found.describe_choice(source.place));
+            let Candidate { server, fit, .. } = found;
             for endpoint in endpoints {
                 let path = endpoint.base.as_ref().unwrap_or(&fit.base).clone() + &endpoint.path;
                 all.push(Endpoint { server: server.clone(), path, ..endpoint });
@@ -146,7 +164,7 @@ pub(super) fn load(
                 one.path.split('/').next() == other.path.split('/').next()
             };
             for service in endpoints.chunk_by(is_same_service) {
-                add_grpc_service(source, caller, service, all)?;
+                add_grpc_service(source, caller, service, all, notes)?;
             }
         }
     }
@@ -158,12 +176,14 @@ fn add_grpc_service(
     caller: &mut TrialCaller<'_>,
     service: &[Endpoint],
     all: &mut Vec<Endpoint>,
+    notes: &mut Vec<String>,
 ) -> Result<(), String> {
     let sample = service.iter().filter(|method| method.problem.is_none()).take(2);
     let found = choose(source, source.place, caller, &mut |caller, server| {
         let has_method = sample.clone().any(|own| caller.system.has_method(server, &own.path));
         has_method.then(|| Fit { score: 0, base: String::new() })
     })?;
+    notes.extend(found.as_ref().and_then(|found| found.describe_choice(source.place)));
     for method in service {
         let name = to_unused(&method.name, &|name| all.iter().any(|other| other.name == name));
         let mut endpoint = Endpoint { name, ..method.clone() };
@@ -259,6 +279,7 @@ fn choose(
         let mut found = Vec::new();
         for server in caller.system.servers() {
             let (kind, port) = server.split_once(':').unwrap_or_default();
+            caller.system.take_calls();
             if source.server.is_none_or(|wanted| wanted == server || wanted == kind)
                 && let Some(fit) = score(caller, &server)
             {
@@ -266,26 +287,36 @@ fn choose(
                     config.programs[kind].ports.iter().any(|own| own.to_string() == port);
                 let is_named =
                     url_server.as_ref() == Some(&server) || config.asks.as_deref() == Some(kind);
-                found.push(Candidate { server, fit, is_named, is_published });
+                let (calls, backends) = (caller.system.take_calls(), Vec::new());
+                found.push(Candidate { server, fit, is_named, is_published, calls, backends });
             }
         }
         found.sort_by_key(|candidate| Reverse(candidate.rank()));
-        let mut found = found.into_iter();
-        let Some(best) = found.next() else {
-            caller.wait(ATTEMPT_PAUSE);
-            continue;
-        };
-        if let Some(other) =
-            found.find(|own| own.rank() == best.rank() && own.kind() != best.kind())
-        {
-            let (first, second) = (best.server, other.server);
-            return Err(format!(
-                "{place} fits both {first} and {second}; name one, as in `--api {first}={place}`"
-            ));
+        if let Some(best) = found.first().map(Candidate::rank) {
+            found.retain(|candidate| candidate.rank() == best);
+            found.dedup_by(|later, earlier| later.kind() == earlier.kind());
+            return break_tie(found, place).map(Some);
         }
-        return Ok(Some(best));
+        caller.wait(ATTEMPT_PAUSE);
     }
     Ok(None)
+}
+
+/// Returns the candidate that forwards its requests to all others.
+fn break_tie(mut candidates: Vec<Candidate>, place: &str) -> Result<Candidate, String> {
+    let is_gateway = |candidate: &Candidate| {
+        let mut others = candidates.iter().filter(|other| other.kind() != candidate.kind());
+        others.all(|other| candidate.forwards_to(other) && !other.forwards_to(candidate))
+    };
+    let Some(index) = candidates.iter().position(is_gateway) else {
+        let (first, second) = (&candidates[0].server, &candidates[1].server);
+        return Err(format!(
+            "{place} fits both {first} and {second}; name one, as in `--api {first}={place}`"
+        ));
+    };
+    let gateway = candidates.remove(index);
+    let backends = candidates.into_iter().map(|backend| backend.server).collect();
+    Ok(Candidate { backends, ..gateway })
 }
 
 /// Returns the default server, and gives it to each operation that is no endpoint of another one.

@@ -46,6 +46,8 @@ pub struct ApiTrial<'a> {
     /// The updates with an optional `If-Match`, each with that header and another name.
     pub(super) conditional_updates: Vec<Endpoint>,
     pub(super) default_server: String,
+    /// The lines of the report about the choice of servers.
+    pub(super) server_notes: Vec<String>,
     pub(super) progress: Progress,
     /// The data that consecutive reads share.
     pub(super) shared_data: Option<DataSet>,
@@ -79,6 +81,7 @@ impl<'a> ApiTrial<'a> {
             endpoints: Vec::new(),
             conditional_updates: Vec::new(),
             default_server: String::new(),
+            server_notes: Vec::new(),
             progress: Progress::default(),
             shared_data: None,
             watched: None,
@@ -133,10 +136,12 @@ impl<'a> ApiTrial<'a> {
     /// Loads the endpoints, and finds their servers.
     fn load(&mut self, caller: &mut TrialCaller<'_>) -> Result<(), String> {
         self.endpoints.clear();
+        self.server_notes.clear();
         self.shared_data = None;
         self.watched = None;
         for entry in &self.config.api {
-            servers::load(Source::new(entry), caller, self.directory, &mut self.endpoints)?;
+            let (endpoints, notes) = (&mut self.endpoints, &mut self.server_notes);
+            servers::load(Source::new(entry), caller, self.directory, endpoints, notes)?;
         }
         self.load_recording(caller)?;
         self.conditional_updates = self.endpoints.iter().filter_map(to_conditional).collect();

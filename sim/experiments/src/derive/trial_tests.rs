@@ -84,7 +84,7 @@ fn rejections_lead_to_a_valid_request_and_failed_creations_come_first() {
             request:  POST /keys {"secret": "sbaab"}
             response: 400 {"error":"secret is wrong"}
             blocks:   getKey, deleteKey
-            edit:     --set 'config.operations.addKey.args.secret.text="s{letters}"'
+            edit:     --set 'config.operations.addKey.args.secret.choice=[VALUE]'
           to override an argument: --set 'config.operations.NAME.args.ARG.choice=[VALUE]'
           to take it from a result: --set config.operations.NAME.args.ARG.result=OTHER/POINTER
           to exclude an operation: --set config.operations.NAME.skip=true"#]]
@@ -358,4 +358,24 @@ fn write_gets_an_id_where_the_read_takes_a_name() {
     );
     let tried = Setting::new(&paths, procedures).run();
     assert_eq!(["get", "fill"].map(|name| tried.source(name, "box_id")), ["add/name", "add/id"]);
+}
+
+#[test]
+fn gateway_is_chosen_over_its_service() {
+    let config =
+        json!({ "api": ["testdata/ping.yaml"], "programs": { "www": { "command": ["www"] } } });
+    let setting = Setting::new("", |_, request| {
+        (if request.route == ["GET", "ping"] { 200 } else { 404 }, Value::Null)
+    });
+    let Tried { report, .. } = Setting { config, ..setting }.run();
+    assert!(report.contains("chose the gateway www:80, which forwards to web:80"), "{report}");
+}
+
+#[test]
+fn grpc_methods_with_one_name_are_shown_with_their_services() {
+    let config = json!({ "api": ["testdata/namesakes.proto"] });
+    let Tried { report, .. } =
+        Setting { config, ..Setting::new("", |_, _| (200, json!({}))) }.run();
+    let line = "gRPC: Create is shop.Users/Create, Create-2 is shop.Orders/Create";
+    assert!(report.contains(line), "{report}");
 }

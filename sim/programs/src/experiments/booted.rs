@@ -13,9 +13,10 @@ use crate::wire::ParseError;
 use crate::workloads::declared::{Codec, Hop, Invocation, SessionState, example_value};
 use serde_json::Value;
 use squall::prelude::{Span, Time};
-use squall_experiments::derive::{STATUS_OF_ERROR_IN_BODY, Services};
+use squall_config::programs::percent_decode;
+use squall_experiments::derive::{CallCounts, Dependency, STATUS_OF_ERROR_IN_BODY, Services};
 use squall_experiments::{Call, Class, Client, NO_SESSION, Reply};
-use squall_tracer::ipc::{ClientAction, ClientEvent, Input};
+use squall_tracer::ipc::{self, ClientAction, ClientEvent, Input, Packet};
 use std::cell::Cell;
 use std::collections::VecDeque;
 
@@ -45,6 +46,7 @@ pub(crate) struct Booted<'a> {
     latest_reply: Reply,
     /// The latest call that was sent before any failure, apart from the logins.
     latest_call: Option<Call>,
+    calls: CallCounts,
 }
 
 impl<'a> Booted<'a> {
@@ -58,12 +60,39 @@ impl<'a> Booted<'a> {
             draws: Cell::new(0),
             latest_reply: Reply::default(),
             latest_call: None,
+            calls: CallCounts::new(),
         }
     }
 
     fn describe_crash(&self) -> Option<String> {
         let excess = self.epilogue.run.memory_excess.get().map(ToString::to_string);
         excess.or_else(|| self.epilogue.programs.values().find_map(|program| program.crash.clone()))
+    }
+
+    /// Runs the node that is due next, and counts its calls. They need no decoder, so any protocol
+    /// over TCP counts.
+    fn advance(&mut self, until: Time) -> Option<ipc::Response> {
+        let (run, response) = (self.epilogue.run, self.epilogue.step(until)?);
+        for packets in &response.packets {
+            let Some(server) = run.destination(packets) else { continue };
+            let is_call = |packet: &&Packet| {
+                matches!(packet, Packet::Tcp(_))
+                    && !packet.payload().is_empty()
+                    && run.health().listeners.ports(server).contains(&packet.destination().port())
+            };
+            if let Some(packet) = packets.iter().find(is_call)
+                && let Some(client) = run.participant_at(*packet.source().ip())
+                && !client.is_client()
+            {
+                let port = packet.destination().port();
+                let dependency = Dependency {
+                    client: kind_of(client, &run.roster).to_string(),
+                    server: format!("{}:{port}", kind_of(server, &run.roster)),
+                };
+                *self.calls.entry(dependency).or_default() += 1;
+            }
+        }
+        Some(response)
     }
 
     /// Sends `bytes` on a new connection. Returns the response, also as the bytes of HTTP/1.
@@ -84,7 +113,7 @@ impl<'a> Booted<'a> {
         self.epilogue.send(node, Span::ZERO, actions.map(|own| Input::Client(id, own)).into());
         let (mut received, mut is_connected, mut result) = (Vec::new(), false, None);
         while result.is_none()
-            && let Some(step) = self.epilogue.step(deadline)
+            && let Some(step) = self.advance(deadline)
         {
             for (_, event) in step.clients.iter().filter(|(client, _)| *client == id) {
                 is_connected |= *event == ClientEvent::Connected;
@@ -107,7 +136,8 @@ impl<'a> Booted<'a> {
             }
         }
         self.epilogue.send(node, Span::ZERO, vec![Input::Client(id, ClientAction::Close)]);
-        self.epilogue.wait(PAUSE);
+        let end_of_pause = self.epilogue.now() + PAUSE;
+        while self.step(end_of_pause) {}
         result.unwrap_or_else(|| Err(format!("no complete response within {TIMEOUT}").into()))
     }
 
@@ -178,7 +208,7 @@ impl Client for Booted<'_> {
     }
 
     fn step(&mut self, until: Time) -> bool {
-        self.epilogue.step(until).is_some()
+        self.advance(until).is_some()
     }
 
     fn draw(&self, argument: &Argument, _: u64) -> Value {
@@ -191,13 +221,21 @@ impl Client for Booted<'_> {
         if !call.is_login_step && self.failure().is_none() {
             self.latest_call = Some(call.clone());
         }
-        let reply = self.request(call).unwrap_or_else(|problem| match problem {
+        let mut reply = self.request(call).unwrap_or_else(|problem| match problem {
             Problem::Refused => {
                 let summary = "connection refused".to_string();
                 Reply { summary, was_refused: true, ..Reply::default() }
             }
             Problem::Other(summary) => Reply { summary, ..Reply::default() },
         });
+        if call.declaration(self.config).grpc.is_some()
+            && reply.class != Class::Succeeded
+            && let Value::String(message) = &mut reply.body
+        {
+            // The header `grpc-message` is percent-encoded.
+            *message = percent_decode(message);
+            reply.summary = percent_decode(&reply.summary).replace(char::is_control, " ");
+        }
         if call.is_login_step && reply.class == Class::Succeeded {
             self.login_steps.pop_front();
         }
@@ -257,6 +295,10 @@ impl Services for Booted<'_> {
 
     fn set_login_steps(&mut self, steps: Vec<Call>) {
         self.login_steps = steps.into();
+    }
+
+    fn take_calls(&mut self) -> CallCounts {
+        std::mem::take(&mut self.calls)
     }
 
     fn failure(&self) -> Option<String> {
