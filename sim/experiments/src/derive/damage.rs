@@ -52,6 +52,9 @@ impl ApiTrial<'_> {
         caller: &TrialCaller<'_>,
         task: &Task,
     ) -> Result<(), Stop> {
+        if matches!(task, Task::RepeatSuspects(_)) {
+            return Ok(());
+        }
         let Some((call, problem)) =
             caller.system.last_call_before_crash().zip(caller.system.failure())
         else {
@@ -108,6 +111,9 @@ impl ApiTrial<'_> {
         reason: String,
         has_succeeded: bool,
     ) {
+        if caller.system.failure().is_some() {
+            self.before_omission = Some(self.progress.clone());
+        }
         self.progress.omit(name, &reason);
         let declaration = request.clone();
         let omission = Omission { declaration, reason, has_succeeded, ..Omission::default() };

@@ -10,6 +10,7 @@ use squall_config::programs::{
     Argument, Config, Declarations, SuccessMark, expand, find_item, plain_text,
 };
 use squall_engine::ids::Time;
+use squall_engine::units::Span;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -24,7 +25,8 @@ pub(super) struct Request<'a> {
 }
 
 /// Returns the status and the body of a response. The state is an empty object after each boot.
-/// A handler sets its key `calls` to the number of calls that the request makes to a database.
+/// A handler sets its key `calls` to the number of calls that the request makes to a database, and
+/// `exit_after` to the milliseconds after which the program exits. A request takes `duration` ms.
 pub(super) type Handler = fn(&mut Value, &Request<'_>) -> (u16, Value);
 
 struct Mock<'a> {
@@ -39,6 +41,7 @@ struct Mock<'a> {
     reply: Reply,
     requests: usize,
     calls: CallCounts,
+    exit: Option<Time>,
 }
 
 impl Mock<'_> {
@@ -93,6 +96,11 @@ impl Client for Mock<'_> {
             ["GET", "description"] => (200, self.description.into()),
             _ => (self.handler)(&mut self.state, &request),
         };
+        if let Some(delay) = self.take_number("exit_after") {
+            self.exit.get_or_insert(self.now + Span::millis(delay));
+        }
+        let duration = self.take_number("duration").unwrap_or(0);
+        self.now = self.now + Span::millis(duration);
         if let Some(count) = self.take_number("calls") {
             self.add_calls("web", "db:5432", count as usize);
         }
@@ -159,7 +167,7 @@ impl Services for Mock<'_> {
     }
 
     fn failure(&self) -> Option<String> {
-        None
+        self.exit.is_some_and(|exit| exit <= self.now).then(|| "web exits".to_string())
     }
 }
 
@@ -220,6 +228,7 @@ impl<'a> Setting<'a> {
                 login_steps: VecDeque::new(),
                 reply: Reply::default(),
                 requests: 0,
+                exit: None,
                 calls: CallCounts::new(),
             };
             let flow = if self.is_interrupted {

@@ -8,7 +8,7 @@
 //! | link its ids | `links`, `producers`, `lists` |
 //! | change it after a `rejection` | `changes`, `values`, `as_read` |
 //! | find the writes that must precede it | `states` |
-//! | leave out what disturbs the others | `damage`, `read_backs` |
+//! | leave out what disturbs the others | `damage`, `blame`, `read_backs` |
 //! | learn how a 2xx reports an error | `success` |
 //! | find an update's single fields, and tell reads from writes | `edits`, `effects` |
 //! | send the requests of a recording, in place of the first four | `recorded` |
@@ -17,6 +17,7 @@
 
 mod as_read;
 mod attempts;
+mod blame;
 mod calls;
 mod changes;
 mod damage;
@@ -27,6 +28,8 @@ mod edits;
 mod effects;
 mod failures;
 mod fields;
+#[cfg(test)]
+mod flow_tests;
 mod links;
 mod lists;
 #[cfg(test)]

@@ -33,6 +33,9 @@ pub(super) enum Task {
     /// Tests whether an operation other than a `GET` only reads.
     Classify(String),
     FindWritingReads,
+    /// Repeats the writes that have preceded the failure of a program. The latest is listed first.
+    RepeatSuspects(Vec<String>),
+    TestSuspect(String),
 }
 
 impl Task {
@@ -43,6 +46,7 @@ impl Task {
             | Task::TryAlone(name)
             | Task::CheckDamage(name)
             | Task::FindBodies(name)
+            | Task::TestSuspect(name)
             | Task::Classify(name) => Some(name),
             _ => None,
         }
@@ -103,11 +107,28 @@ pub struct Progress {
     pub(super) success: Option<SuccessMark>,
     #[serde(default)]
     pub(super) crashes: Vec<TrialCrash>,
+    /// The state to return to, if an earlier write turns out to have caused the latest failure.
+    #[serde(default)]
+    pub(super) rollback: Option<Box<Progress>>,
 }
 
 impl Progress {
     pub(super) fn producer(&self, name: &str) -> Option<&Producer> {
         self.producers.iter().find(|producer| producer.name == name)
+    }
+
+    /// Plans a task again, and forgets what it has tried.
+    pub(super) fn repeat(&mut self, task: &Task) {
+        if let Some(name) = task.operation() {
+            self.tried_links.remove(name);
+            if let Some(omission) = self.omitted.get_mut(name) {
+                omission.tried_steps.clear();
+            }
+        }
+        if *task == Task::BeginChecks {
+            self.tasks.clear();
+        }
+        self.tasks.push_front(task.clone());
     }
 
     /// Adds a producer, or replaces the one with its name.

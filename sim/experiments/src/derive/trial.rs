@@ -49,6 +49,10 @@ pub struct ApiTrial<'a> {
     /// The lines of the report about the choice of servers.
     pub(super) server_notes: Vec<String>,
     pub(super) progress: Progress,
+    /// The writes that this boot's tasks were about, the latest first.
+    pub(super) recent_writes: Vec<String>,
+    /// The state before the current task has omitted an operation for the failure of a program.
+    pub(super) before_omission: Option<Progress>,
     /// The data that consecutive reads share.
     pub(super) shared_data: Option<DataSet>,
     pub(super) watched: Option<Vec<Watched>>,
@@ -83,6 +87,8 @@ impl<'a> ApiTrial<'a> {
             default_server: String::new(),
             server_notes: Vec::new(),
             progress: Progress::default(),
+            recent_writes: Vec::new(),
+            before_omission: None,
             shared_data: None,
             watched: None,
             awaited_in_vain: RefCell::default(),
@@ -123,6 +129,8 @@ impl<'a> ApiTrial<'a> {
         while let Some(task) = self.progress.tasks.pop_front() {
             self.progress.finished_tasks += 1;
             let result = self.run_task(caller, &task);
+            self.remember_write(&task);
+            let result = self.suspect_earlier_writes(caller, &task).and(result);
             let result = self.record_crash(caller, &task).and(result);
             let (finished, waiting) = (self.progress.finished_tasks, self.progress.tasks.len());
             if on_progress(finished, finished + waiting).is_break() && waiting > 0 {
@@ -136,6 +144,7 @@ impl<'a> ApiTrial<'a> {
     /// Loads the endpoints, and finds their servers.
     fn load(&mut self, caller: &mut TrialCaller<'_>) -> Result<(), String> {
         self.endpoints.clear();
+        self.recent_writes.clear();
         self.server_notes.clear();
         self.shared_data = None;
         self.watched = None;
@@ -211,6 +220,8 @@ impl<'a> ApiTrial<'a> {
             (Task::Try(_), Some(endpoint)) => return self.try_endpoint(caller, endpoint),
             (Task::TryAfterOthers(_), Some(own)) => return self.try_after_others(caller, own),
             (Task::TryAlone(_), Some(endpoint)) => return self.try_alone(caller, endpoint),
+            (Task::RepeatSuspects(names), _) => return self.repeat_suspects(caller, names),
+            (Task::TestSuspect(name), _) => return self.test_suspect(caller, name),
             (Task::Reboot, _) => return Err(Stop::Reboot),
             (Task::RepeatStep(step), _) => return self.repeat_step(caller, step),
             (Task::CheckDamage(name), _) => return self.check_for_damage(caller, name),

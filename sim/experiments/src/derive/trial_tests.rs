@@ -6,14 +6,14 @@ use serde_json::{Value, json};
 use squall_config::programs::Argument;
 
 /// Formats an operation of a description, with a JSON body that has these properties.
-fn with_body(name: &str, properties: &str) -> String {
+pub(super) fn with_body(name: &str, properties: &str) -> String {
     let schema = format!("{{ type: object, properties: {{ {properties} }} }}");
     let content = format!("{{ application/json: {{ schema: {schema} }} }}");
     format!("{{ operationId: {name}, requestBody: {{ content: {content} }} }}")
 }
 
 /// Stores a resource under a new id, and returns it.
-fn create(state: &mut Value, kind: &str, mut resource: Value) -> Value {
+pub(super) fn create(state: &mut Value, kind: &str, mut resource: Value) -> Value {
     let id = state["last"].as_u64().unwrap_or(100) + 1;
     state["last"] = id.into();
     resource["id"] = id.into();
@@ -21,7 +21,7 @@ fn create(state: &mut Value, kind: &str, mut resource: Value) -> Value {
     resource
 }
 
-fn list(state: &Value, kind: &str) -> Value {
+pub(super) fn list(state: &Value, kind: &str) -> Value {
     state[kind].as_object().into_iter().flatten().map(|(_, resource)| resource.clone()).collect()
 }
 
@@ -29,12 +29,12 @@ fn merge(resource: &mut Value, body: &Value) {
     resource.as_object_mut().unwrap().extend(body.as_object().cloned().unwrap_or_default());
 }
 
-fn reject(message: &str) -> (u16, Value) {
+pub(super) fn reject(message: &str) -> (u16, Value) {
     (400, json!({ "error": message }))
 }
 
 impl Tried {
-    fn source(&self, operation: &str, argument: &str) -> &str {
+    pub(super) fn source(&self, operation: &str, argument: &str) -> &str {
         match self.operations.get(operation).map(|own| &own.args[argument]) {
             Some(Argument::Result(source)) => source,
             other => panic!("{operation} has {other:?}:\n{}", self.report),
