@@ -4,9 +4,9 @@
 //! rejection comes before the second of any, and among equals the latest rejection leads.
 
 use super::calls::{DataSet, TrialCaller};
-use super::changes::Drafting;
+use super::changes::{Drafting, list_undescribed};
 use super::drafts::Draft;
-use super::fields::list_slots;
+use super::fields::{list_slots, require};
 use super::links::{Sources, list_addresses};
 use super::names::{id_stem, is_item, noun_of, pattern_of, simplify, suggests_creation};
 use super::producers::Links;
@@ -33,6 +33,7 @@ struct Budget {
 const CREATION_BUDGET: Budget = Budget { tries: 64, repeats: 28 };
 const LIST_BUDGET: Budget = Budget { tries: 16, repeats: 6 };
 const BUDGET: Budget = Budget { tries: 32, repeats: 14 };
+const UNDESCRIBED_BUDGET: Budget = Budget { tries: 12, repeats: 5 };
 /// How often the system is booted again because a working operation has stopped working.
 const REBOOTS_MAX: usize = 3;
 
@@ -110,7 +111,7 @@ pub(super) fn apply_overrides(declaration: Declaration, overrides: &Value) -> De
 
 impl ApiTrial<'_> {
     /// Returns what an endpoint may be linked to. After it has done harm, that is only new data.
-    fn sources_for(&self, endpoint: &Endpoint) -> Sources<'_> {
+    pub(super) fn sources_for(&self, endpoint: &Endpoint) -> Sources<'_> {
         let progress = &self.progress;
         let needs_own_data = progress.harmful.contains_key(&endpoint.name);
         let producers = progress.producers.iter().filter(|producer| {
@@ -157,11 +158,42 @@ impl ApiTrial<'_> {
         self.write(&Drafting { endpoint, config: self.config, sources, path_links: &[] }.first())
     }
 
+    /// Returns a request with the optional ids of the body, which drafts omit unless they are
+    /// linked. All fields of gRPC are optional.
+    pub(super) fn add_optional_ids(
+        &self,
+        endpoint: &Endpoint,
+        request: &Declaration,
+    ) -> Declaration {
+        let mut ids = list_slots(endpoint);
+        ids.retain(|slot| {
+            slot.place.is_none() && id_stem(&slot.name).is_some_and(|stem| !stem.is_empty())
+        });
+        let sent = request.placeholders();
+        if ids.iter().all(|slot| sent.iter().any(|(_, name)| *name == slot.name)) {
+            return request.clone();
+        }
+        let sources = &self.sources_for(endpoint);
+        let mut draft =
+            Drafting { endpoint, config: self.config, sources, path_links: &[] }.first();
+        for slot in &ids {
+            require(&mut draft.endpoint, slot, &|_| {});
+        }
+        draft.field_links.extend(request.args.clone());
+        self.write(&draft)
+    }
+
     /// Writes a draft, with the keys that the user has set.
     fn write(&self, draft: &Draft) -> Declaration {
         let (name, captured) = (&draft.endpoint.name, self.list_captured(&draft.endpoint));
         let overridden = self.config.operations.get(name).map(|own| own.args.clone());
-        let mut declaration = draft.write(&overridden.unwrap_or_default(), &captured);
+        let mut fixed = self.progress.guessed_links.get(name).cloned().unwrap_or_default();
+        fixed.retain(|_, link| {
+            let is_usable = link.source().is_some_and(|(source, _)| self.may_precede(source, name));
+            is_usable && !self.progress.harmful.contains_key(name)
+        });
+        fixed.extend(overridden.unwrap_or_default());
+        let mut declaration = draft.write(&fixed, &captured);
         for header in self.config.session.iter().flat_map(|session| session.headers.keys()) {
             declaration.headers.retain(|own, _| !own.eq_ignore_ascii_case(header));
         }
@@ -259,7 +291,31 @@ impl ApiTrial<'_> {
         caller: &mut TrialCaller<'_>,
         endpoint: &Endpoint,
         setup: &[String],
+        data: DataSet,
+    ) -> Outcome {
+        let budget = self.choose_budget(endpoint);
+        self.search_from(caller, endpoint, setup, data, budget, |first| vec![first.clone()])
+    }
+
+    /// Tries the bodies that contradict the description. They come last, since `{}` may succeed
+    /// without an effect.
+    pub(super) fn search_undescribed(
+        &self,
+        caller: &mut TrialCaller<'_>,
+        endpoint: &Endpoint,
+    ) -> Outcome {
+        let data = caller.new_data_set();
+        self.search_from(caller, endpoint, &[], data, UNDESCRIBED_BUDGET, list_undescribed)
+    }
+
+    fn search_from(
+        &self,
+        caller: &mut TrialCaller<'_>,
+        endpoint: &Endpoint,
+        setup: &[String],
         mut data: DataSet,
+        budget: Budget,
+        list_starts: fn(&Draft) -> Vec<Draft>,
     ) -> Outcome {
         let sources = &self.sources_for(endpoint);
         let path_links = &self.list_path_links(endpoint, sources);
@@ -269,9 +325,8 @@ impl ApiTrial<'_> {
         }
         let endpoint = &self.without_credentials(endpoint);
         let drafting = Drafting { endpoint, config: self.config, sources, path_links };
-        let budget = self.choose_budget(endpoint);
         let mut candidates = Candidates::default();
-        candidates.add(vec![drafting.first()], 0);
+        candidates.add(list_starts(&drafting.first()), 0);
         let harmful = self.progress.harmful.get(&endpoint.name);
         let mut tried = Vec::from_iter(harmful.map(|omission| omission.declaration.clone()));
         let (mut reasons, mut repeats) = (BTreeSet::new(), 0);

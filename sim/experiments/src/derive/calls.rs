@@ -84,6 +84,17 @@ impl ApiTrial<'_> {
         self.send_when_ready(caller, request, &Call { key, ..to_call("", request, SESSION) })
     }
 
+    /// Makes the calls of a request's setup, and returns its own call with all arguments.
+    pub(super) fn prepare(
+        &self,
+        caller: &mut TrialCaller<'_>,
+        request: &Declaration,
+        data @ DataSet(key): DataSet,
+    ) -> Result<Call, String> {
+        self.set_up(caller, request, data)?;
+        caller.fill(Call { key, ..to_call("", request, SESSION) }, 0)
+    }
+
     /// Sends a call, and repeats it while a resource that was written for it has not appeared.
     fn send_when_ready(
         &self,

@@ -1,10 +1,10 @@
 //! Lists the changes of a request that a rejection suggests.
 
 use super::drafts::{CREDENTIAL, Draft, GENERATED, MINIMAL, UNIQUE};
-use super::fields::{self, Slot, constant, list_slots};
+use super::fields::{self, LATER_DATE, Slot, constant, list_slots};
 use super::links::{Address, Sources, list_addresses};
 use super::names::{id_stem, simplify, suggests_read};
-use super::producers::Links;
+use super::producers::{Links, is_timestamp};
 use super::rejection::{Rejection, VAGUE};
 use super::requests::{STYLES, Texts};
 use super::values;
@@ -316,6 +316,39 @@ impl Drafting<'_> {
         }
         drafts
     }
+}
+
+/// Returns drafts with what descriptions often omit or get wrong: the order of dates, the id inside
+/// a free-form object, a list in place of its item or the reverse, and an empty body.
+pub(super) fn list_undescribed(first: &Draft) -> Vec<Draft> {
+    let (endpoint, mut drafts) = (&first.endpoint, Vec::new());
+    let mut dates = list_slots(endpoint);
+    dates.retain(|slot| {
+        slot.scalar().is_some_and(|scalar| scalar.constant().is_some_and(is_timestamp))
+    });
+    if dates.len() > 1 {
+        drafts.extend(dates.iter().map(|slot| first.with_value(slot, &constant(LATER_DATE))));
+    }
+    let (media_type, body) = endpoint.body.clone().unwrap_or_else(fields::empty_body);
+    if endpoint.method == "GET" || !media_type.contains("json") {
+        return drafts;
+    }
+    let empty = Shape::Object(Vec::new());
+    for slot in list_slots(endpoint).iter().filter(|slot| slot.field.shape == empty) {
+        let id = fields::new_field("id", Shape::generated(Argument::Text("s{letters}".into())));
+        drafts.push(
+            first.to_minimal().with_shape(slot, &|shape| *shape = Shape::Object(vec![id.clone()])),
+        );
+    }
+    let reshaped = match body {
+        Shape::List(items) => items.into_iter().next(),
+        _ if body == empty => None,
+        _ => Some(Shape::List(vec![body])),
+    };
+    for shape in reshaped.into_iter().chain([empty]) {
+        drafts.push(first.with(|draft| draft.endpoint.body = Some((media_type.clone(), shape))));
+    }
+    drafts
 }
 
 /// Returns a draft without all the optional fields that a response mentions, if there are several.

@@ -3,7 +3,7 @@
 
 use super::calls::TrialCaller;
 use super::drafts::MINIMAL;
-use super::fields::{Scalar, Slot, constant, list_slots};
+use super::fields::{LATER_DATE, Scalar, Slot, constant, list_slots};
 use super::links::Sources;
 use super::names::{id_stem, referred_noun, suggests_update};
 use super::producers::is_timestamp;
@@ -61,7 +61,7 @@ fn choose_value(
     };
     let mut candidates = own.into_iter().chain([scalar.generated]).cloned().chain(listed);
     candidates.find(is_new).or_else(|| match present? {
-        date if is_timestamp(date) => Some(constant("2031-02-03T04:05:06Z")),
+        date if is_timestamp(date) => Some(constant(LATER_DATE)),
         other => change(other).filter(|_| scalar.kind != ScalarKind::Enum).map(constant),
     })
 }

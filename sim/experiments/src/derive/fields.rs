@@ -5,6 +5,9 @@ use serde_json::Value;
 use squall_config::api::{Endpoint, Field, JSON, Place, ScalarKind, Shape, to_name};
 use squall_config::programs::Argument;
 
+/// A time after the one that descriptions generate.
+pub(super) const LATER_DATE: &str = "2031-02-03T04:05:06Z";
+
 /// A parameter, or a field of a body at any depth.
 #[derive(Clone)]
 pub(super) struct Slot<'a> {
@@ -27,7 +30,7 @@ pub(super) struct Scalar<'a> {
 }
 
 impl Scalar<'_> {
-    fn constant(&self) -> Option<&Value> {
+    pub(super) fn constant(&self) -> Option<&Value> {
         if let Argument::Choice(values) = self.generated { values.first() } else { None }
     }
 

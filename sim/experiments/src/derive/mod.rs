@@ -5,7 +5,7 @@
 //! | task | modules |
 //! |---|---|
 //! | find a request that succeeds | `attempts`, `drafts`, `requests`, `outcomes` |
-//! | link its ids | `links`, `producers`, `lists` |
+//! | link its ids | `links`, `producers`, `lists`, `guesses` |
 //! | change it after a `rejection` | `changes`, `values`, `as_read` |
 //! | find the writes that must precede it | `states` |
 //! | leave out what disturbs the others | `damage`, `blame`, `read_backs` |
@@ -30,6 +30,7 @@ mod failures;
 mod fields;
 #[cfg(test)]
 mod flow_tests;
+mod guesses;
 mod links;
 mod lists;
 #[cfg(test)]

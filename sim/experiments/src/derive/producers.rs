@@ -269,6 +269,28 @@ impl Producer {
         }
     }
 
+    /// Returns the ids of any operations, and the texts that their creations have sent. Each
+    /// creation's likeliest value precedes the second of any.
+    pub(super) fn propose_any(
+        producers: &[&Producer],
+        wanted: &Wanted<'_>,
+        is_wanted: &dyn Fn(&Value) -> bool,
+    ) -> Vec<String> {
+        let mut ranked = Vec::new();
+        for producer in producers {
+            let is_candidate = |known: &Known| {
+                let is_sent =
+                    producer.is_creation && known.is_argument() && known.value.is_string();
+                (known.is_id || is_sent && may_be_id(&known.value)) && is_wanted(&known.value)
+            };
+            // Any creation's values precede those of a read or an update.
+            let first_rank = if producer.is_creation { 0 } else { PROPOSALS_MAX };
+            ranked.extend(producer.propose(wanted, &is_candidate).into_iter().zip(first_rank..));
+        }
+        ranked.sort_by_key(|(_, rank)| *rank);
+        ranked.into_iter().map(|(source, _)| source).collect()
+    }
+
     /// Returns the likeliest of the values that `is_candidate` accepts, as results.
     fn propose(&self, wanted: &Wanted<'_>, is_candidate: &dyn Fn(&Known) -> bool) -> Vec<String> {
         let name = simplify(wanted.name);

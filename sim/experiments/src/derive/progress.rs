@@ -1,7 +1,7 @@
 //! What a trial has learned and what it has yet to do. With this, it continues after a new boot.
 
 use super::links::Established;
-use super::producers::Producer;
+use super::producers::{Links, Producer};
 use super::recorded::Attempt;
 use crate::data::TrialCrash;
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,8 @@ pub(super) enum Task {
     Try(String),
     /// Tries a failing operation after other writes.
     TryAfterOthers(String),
+    /// Tries the links and the bodies that nothing suggests.
+    Guess(String),
     /// Creates a second account or resource, as this step of the session's setup does.
     RepeatStep(String),
     /// Begins a new boot, without the data that the trial has left.
@@ -43,6 +45,7 @@ impl Task {
         match self {
             Task::Try(name)
             | Task::TryAfterOthers(name)
+            | Task::Guess(name)
             | Task::TryAlone(name)
             | Task::CheckDamage(name)
             | Task::FindBodies(name)
@@ -107,6 +110,15 @@ pub struct Progress {
     pub(super) success: Option<SuccessMark>,
     #[serde(default)]
     pub(super) crashes: Vec<TrialCrash>,
+    /// For each pass of guesses, the number of working operations when it began.
+    #[serde(default)]
+    pub(super) guessing_passes: Vec<usize>,
+    /// For each operation, a hash of its latest guesses.
+    #[serde(default)]
+    pub(super) tried_guesses: BTreeMap<String, u64>,
+    /// For each operation, the guesses that its responses have confirmed.
+    #[serde(default)]
+    pub(super) guessed_links: BTreeMap<String, Links>,
     /// The state to return to, if an earlier write turns out to have caused the latest failure.
     #[serde(default)]
     pub(super) rollback: Option<Box<Progress>>,
@@ -121,6 +133,7 @@ impl Progress {
     pub(super) fn repeat(&mut self, task: &Task) {
         if let Some(name) = task.operation() {
             self.tried_links.remove(name);
+            self.tried_guesses.remove(name);
             if let Some(omission) = self.omitted.get_mut(name) {
                 omission.tried_steps.clear();
             }

@@ -18,6 +18,8 @@ use std::path::Path;
 
 /// How often the endpoints that have failed are tried, since later ones can create their data.
 const PASSES_MAX: usize = 5;
+/// How often guesses follow when the other passes have found nothing new.
+const GUESSING_PASSES_MAX: usize = 4;
 
 /// Why a trial has ended early.
 #[derive(Debug)]
@@ -222,6 +224,7 @@ impl<'a> ApiTrial<'a> {
             (Task::TryAlone(_), Some(endpoint)) => return self.try_alone(caller, endpoint),
             (Task::RepeatSuspects(names), _) => return self.repeat_suspects(caller, names),
             (Task::TestSuspect(name), _) => return self.test_suspect(caller, name),
+            (Task::Guess(_), Some(endpoint)) => return self.guess(caller, endpoint),
             (Task::Reboot, _) => return Err(Stop::Reboot),
             (Task::RepeatStep(step), _) => return self.repeat_step(caller, step),
             (Task::CheckDamage(name), _) => return self.check_for_damage(caller, name),
@@ -243,11 +246,26 @@ impl<'a> ApiTrial<'a> {
         self.progress.passes += 1;
         self.progress.working_before_pass = count;
         let mut tasks = Vec::new();
-        if has_learned && self.progress.passes < PASSES_MAX {
+        let guessing = &self.progress.guessing_passes;
+        // A pass of guesses, and the one that uses its results, do not count.
+        if has_learned && self.progress.passes < PASSES_MAX + 2 * guessing.len() {
             let mut open = self.list_candidates();
             open.retain(|endpoint| endpoint.problem.is_none() && self.is_open(endpoint));
             tasks.extend(open.iter().map(|own| Task::Try(own.name.clone())));
             tasks.extend(open.iter().map(|own| Task::TryAfterOthers(own.name.clone())));
+            tasks.push(Task::EndPass);
+        } else if guessing.last() < Some(&count) && guessing.len() < GUESSING_PASSES_MAX {
+            self.progress.guessing_passes.push(count);
+            for endpoint in self.list_candidates() {
+                if self.is_recorded(&endpoint.name) || endpoint.problem.is_some() {
+                    continue;
+                }
+                // An earlier guess of this pass may have given the endpoint a likely link.
+                if self.is_open(endpoint) {
+                    tasks.push(Task::Try(endpoint.name.clone()));
+                }
+                tasks.push(Task::Guess(endpoint.name.clone()));
+            }
             tasks.push(Task::EndPass);
         } else {
             tasks = self.plan_repetitions();
