@@ -132,3 +132,71 @@ fn bodies_that_the_description_gets_wrong_are_found() {
         assert!(tried.report.starts_with("1 of 1"), "{}", tried.report);
     }
 }
+
+#[test]
+fn each_accepted_state_gets_an_operation_and_its_sequence() {
+    fn serve(state: &mut Value, Request { route, body, .. }: &Request<'_>) -> (u16, Value) {
+        let (id, next) = match route {
+            ["POST", "orders"] => return (201, create(state, "orders", json!({ "state": "new" }))),
+            ["PUT", "orders", id] => (*id, body["state"].as_str().unwrap_or_default()),
+            ["POST", "orders", id, "rate"] => (*id, "rated"),
+            _ => return (404, Value::Null),
+        };
+        match (state["orders"][id]["state"].as_str(), next) {
+            (Some("new"), "paid")
+            | (Some("paid"), "sent" | "void")
+            | (Some("sent"), "done")
+            | (Some("done"), "rated") => state["orders"][id]["state"] = next.into(),
+            _ => return (409, Value::Null),
+        }
+        (204, Value::Null)
+    }
+    let paths = format!(
+        " /orders: {{ post: {{ operationId: add }} }}\n /orders/{{id}}: {{ put: {} }}\n \
+         /orders/{{id}}/rate: {{ post: {{ operationId: rate }} }}",
+        with_body("set", "size: {enum: [s, m]}, state: {enum: [done, paid, sent, void, lost]}"),
+    );
+    let Tried { operations, .. } = Setting::new(&paths, serve).run();
+    let setups =
+        operations.iter().map(|(name, request)| format!("{name}:{}", request.setup.concat()));
+    let expected = "add: rate:set-done set: set-done:set-sent set-sent:set set-void:set";
+    assert_eq!(Vec::from_iter(setups).join(" "), expected);
+    let config = json!({ "operations": { "set-void": { "skip": true } } });
+    let skipped = Setting { config, ..Setting::new(&paths, serve) }.run();
+    assert_eq!(skipped.operations.len(), operations.len() - 1);
+}
+
+#[test]
+fn write_follows_the_sibling_that_gives_it_work() {
+    fn serve(state: &mut Value, Request { route, body, .. }: &Request<'_>) -> (u16, Value) {
+        let (kind, key) = match route {
+            ["POST", "shelves", id, kind] => (*kind, json!(id)),
+            ["POST", kind] => (*kind, body["topic"].clone()),
+            _ => return (404, Value::Null),
+        };
+        let audience = match kind {
+            "books" => "watchers",
+            "events" => "hooks",
+            _ => "nobody",
+        };
+        let rows = list(state, audience);
+        let notices = rows.as_array().unwrap().iter().filter(|row| row["key"] == key).count();
+        state["calls"] = (1 + notices).into();
+        (201, json!({ "id": create(state, kind, json!({ "key": key }))["id"] }))
+    }
+    let mut paths = String::new();
+    for (prefix, kind, fields) in [
+        ("", "shelves", ""),
+        ("/shelves/{id}", "books", ""),
+        ("/shelves/{id}", "watchers", ""),
+        ("", "events", "topic: {type: string}"),
+        ("", "hooks", "topic: {type: string}"),
+    ] {
+        paths += &format!(" {prefix}/{kind}: {{ post: {} }}\n", with_body(kind, fields));
+    }
+    let config = json!({ "programs": { "db": { "command": ["db"] } } });
+    let tried = Setting { config, ..Setting::new(&paths, serve) }.run();
+    let setups = Vec::from_iter(tried.operations.values().map(|request| request.setup.concat()));
+    assert_eq!(setups, ["watchers", "hooks", "", "", ""]);
+    assert_eq!(tried.source("events", "topic"), "hooks/{topic}");
+}

@@ -7,10 +7,11 @@
 //! | find a request that succeeds | `attempts`, `drafts`, `requests`, `outcomes` |
 //! | link its ids | `links`, `producers`, `lists`, `guesses` |
 //! | change it after a `rejection` | `changes`, `values`, `as_read` |
-//! | find the writes that must precede it | `states` |
+//! | find the writes that must precede it | `states`, `transitions` |
 //! | leave out what disturbs the others | `damage`, `blame`, `read_backs` |
 //! | learn how a 2xx reports an error | `success` |
 //! | find an update's single fields, and tell reads from writes | `edits`, `effects` |
+//! | find the setup with which a write causes more work | `siblings` |
 //! | send the requests of a recording, in place of the first four | `recorded` |
 //!
 //! The conventions in `names` and `vocabulary` only suggest guesses: the responses decide.
@@ -46,12 +47,14 @@ mod report;
 mod requests;
 mod serialization;
 mod servers;
+mod siblings;
 mod states;
 mod success;
 #[cfg(test)]
 mod success_tests;
 #[cfg(test)]
 mod tests;
+mod transitions;
 mod trial;
 #[cfg(test)]
 mod trial_tests;

@@ -3,10 +3,11 @@
 use super::attempts::{Outcome, Success};
 use super::calls::TrialCaller;
 use super::links::list_addresses;
-use super::names::{id_stem, pattern_of, suggests_read};
+use super::names::{id_stem, pattern_of, suggests_deletion, suggests_read};
 use super::producers::Producer;
 use super::progress::{Omission, Task};
 use super::read_backs::unknown_id;
+use super::transitions::list_transitions;
 use super::trial::{ApiTrial, Stop};
 use crate::data::Reply;
 use crate::run::caller::SESSION;
@@ -85,6 +86,11 @@ impl ApiTrial<'_> {
         let is_listed = declaration.absent.contains(&404) || declaration.fails.contains(&404);
         if has_constant_id(&declaration) && !is_listed && !declaration.accepts(404) {
             declaration.fails.push(404);
+        }
+        let is_write =
+            !suggests_read(endpoint) && !suggests_deletion(endpoint) && !declaration.reads();
+        if is_write && !list_transitions(endpoint).is_empty() {
+            self.progress.tasks.push_front(Task::FindTransitions(endpoint.name.clone()));
         }
         self.keep(caller, &endpoint.name, declaration)?;
         if !self.endpoints.iter().all(|own| self.is_recorded(&own.name)) {

@@ -35,6 +35,9 @@ pub(super) enum Task {
     /// Tests whether an operation other than a `GET` only reads.
     Classify(String),
     FindWritingReads,
+    /// Tries the other values of a write's enums, also after each other.
+    FindTransitions(String),
+    TryAfterSiblings(String),
     /// Repeats the writes that have preceded the failure of a program. The latest is listed first.
     RepeatSuspects(Vec<String>),
     TestSuspect(String),
@@ -46,6 +49,8 @@ impl Task {
             Task::Try(name)
             | Task::TryAfterOthers(name)
             | Task::Guess(name)
+            | Task::FindTransitions(name)
+            | Task::TryAfterSiblings(name)
             | Task::TryAlone(name)
             | Task::CheckDamage(name)
             | Task::FindBodies(name)
@@ -119,6 +124,12 @@ pub struct Progress {
     /// For each operation, the guesses that its responses have confirmed.
     #[serde(default)]
     pub(super) guessed_links: BTreeMap<String, Links>,
+    /// The endpoint of each operation that sends a further value of a state.
+    #[serde(default)]
+    pub(super) transitions: BTreeMap<String, String>,
+    /// For a write, the step of its setup after which it causes more work.
+    #[serde(default)]
+    pub(super) siblings: BTreeMap<String, String>,
     /// The state to return to, if an earlier write turns out to have caused the latest failure.
     #[serde(default)]
     pub(super) rollback: Option<Box<Progress>>,

@@ -2,6 +2,7 @@
 
 use super::failures::join_names;
 use super::names::{last_key, suggests_read};
+use super::transitions::list_transitions;
 use super::trial::ApiTrial;
 use serde_json::{Map, Value, json};
 use squall_config::api::Endpoint;
@@ -21,7 +22,9 @@ impl ApiTrial<'_> {
     /// Rejects an entry of `config.operations` that is neither complete nor part of a description.
     pub(super) fn check_overrides(&self) -> Result<(), String> {
         let endpoints = self.endpoints.iter().chain(&self.conditional_updates);
+        let transitions = Vec::from_iter(endpoints.clone().flat_map(list_transitions).flatten());
         let names = endpoints.map(|endpoint| endpoint.name.as_str());
+        let names = names.chain(transitions.iter().map(|transition| transition.name.as_str()));
         for (name, table) in self.overrides.as_object().into_iter().flatten() {
             if ["http", "grpc", "model"].iter().all(|key| table[key].is_null())
                 && !names.clone().any(|other| other == name)
@@ -167,11 +170,25 @@ impl ApiTrial<'_> {
         let writes =
             self.join_working(|own| own.derived && own.is_get() && own.writes == Some(true));
         lines.extend((!writes.is_empty()).then(|| format!("  read, and also write: {writes}")));
+        lines.extend(self.describe_setups());
         lines.extend(self.describe_failures());
         lines.extend(self.describe_recording());
         lines.extend(self.describe_dropped());
         if self.endpoints.iter().any(|own| self.progress.omitted.contains_key(&own.name)) {
             lines.extend(ADVICE.map(String::from));
+        }
+        lines
+    }
+
+    fn describe_setups(&self) -> Vec<String> {
+        let (progress, mut lines) = (&self.progress, Vec::new());
+        let mut states = Vec::from_iter(progress.transitions.keys().map(String::as_str));
+        states.retain(|name| progress.working.contains_key(*name));
+        if !states.is_empty() {
+            lines.push(format!("  further states: {}", join_names(&states)));
+        }
+        for (write, sibling) in &progress.siblings {
+            lines.push(format!("  causes more work: {write} after {sibling}"));
         }
         lines
     }

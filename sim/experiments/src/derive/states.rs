@@ -18,7 +18,7 @@ const STEPS_MAX: usize = 16;
 
 impl ApiTrial<'_> {
     /// Returns the writes to the resource of a failing request, the closest first.
-    fn list_steps(&self, endpoint: &Endpoint, failure: &Omission) -> Vec<&Endpoint> {
+    fn list_steps(&self, endpoint: &Endpoint, failure: &Omission) -> Vec<Endpoint> {
         let working = &self.progress.working;
         let own_setup = self.list_setup(&failure.declaration);
         let request = &failure.declaration;
@@ -35,7 +35,8 @@ impl ApiTrial<'_> {
         let resource_depth = addresses.last().map(|own| own.prefix.split('/').count());
         let mut steps = Vec::new();
         for (name, write) in working.iter().filter(|(_, own)| own.derived && !own.is_get()) {
-            let Some(other) = self.find_endpoint(name) else { continue };
+            let described = self.progress.transitions.get(name).unwrap_or(name);
+            let Some(other) = self.find_endpoint(described) else { continue };
             let shared = count_shared_segments(&endpoint.path, &other.path);
             let is_related = if targets.is_empty() {
                 shared + 1 >= depth
@@ -46,7 +47,8 @@ impl ApiTrial<'_> {
             let is_close = endpoint.method != "GET" || Some(shared) > resource_depth.or(Some(1));
             let is_new = !failure.tried_steps.contains(name) && !own_setup.contains(name);
             if is_related && is_close && is_new && !suggests_read(other) {
-                steps.push(((Reverse(shared), suggests_deletion(other)), other));
+                let step = Endpoint { name: name.clone(), ..other.clone() };
+                steps.push(((Reverse(shared), suggests_deletion(other)), step));
             }
         }
         steps.sort_by_key(|(order, _)| *order);
@@ -95,7 +97,7 @@ impl ApiTrial<'_> {
         caller: &mut TrialCaller<'_>,
         endpoint: &Endpoint,
         failure: &Omission,
-        steps: &[&Endpoint],
+        steps: &[Endpoint],
     ) -> Option<Outcome> {
         let with =
             |setup: &[String]| Declaration { setup: setup.into(), ..failure.declaration.clone() };

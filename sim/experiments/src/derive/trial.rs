@@ -225,6 +225,10 @@ impl<'a> ApiTrial<'a> {
             (Task::RepeatSuspects(names), _) => return self.repeat_suspects(caller, names),
             (Task::TestSuspect(name), _) => return self.test_suspect(caller, name),
             (Task::Guess(_), Some(endpoint)) => return self.guess(caller, endpoint),
+            (Task::FindTransitions(_), Some(write)) => return self.find_transitions(caller, write),
+            (Task::TryAfterSiblings(_), Some(write)) => {
+                return self.try_after_siblings(caller, write);
+            }
             (Task::Reboot, _) => return Err(Stop::Reboot),
             (Task::RepeatStep(step), _) => return self.repeat_step(caller, step),
             (Task::CheckDamage(name), _) => return self.check_for_damage(caller, name),
@@ -303,6 +307,7 @@ impl<'a> ApiTrial<'a> {
         tasks.extend(others.clone().map(|(name, _)| Task::FindBodies(name.clone())));
         tasks.extend(others.map(|(name, _)| Task::Classify(name.clone())));
         tasks.push_back(Task::FindWritingReads);
+        self.plan_siblings();
     }
 
     pub fn list_harmful(&self) -> Vec<&str> {
