@@ -260,7 +260,8 @@ impl ApiTrial<'_> {
                     && candidate.rejects(&sample.reply)
                     && !sample.is_resource()
         };
-        if !samples.iter().any(has_evidence) {
+        if !samples.iter().any(has_evidence) || self.differs_by_resource(caller, candidate, samples)
+        {
             return false;
         }
         for write in samples.iter().filter(|sample| !sample.is_read) {
@@ -278,6 +279,24 @@ impl ApiTrial<'_> {
             }
         }
         !may_be_state || self.outlasts_writes(caller, candidate, samples)
+    }
+
+    /// Returns true if a newer resource has another value, such as the time of its creation.
+    fn differs_by_resource(
+        &self,
+        caller: &mut TrialCaller<'_>,
+        candidate: &Candidate,
+        samples: &[Sample],
+    ) -> bool {
+        let reads =
+            samples.iter().filter(|sample| sample.is_read && candidate.is_in(&sample.reply));
+        let data = caller.new_data_set();
+        reads.filter(|read| !read.probes.is_empty()).any(|read| {
+            let reply = self.call_on(caller, &read.request, data);
+            let is_like =
+                |probe: &Reply| probe.body[&candidate.field] == reply.body[&candidate.field];
+            candidate.is_error_in_2xx(&reply) && !read.probes.iter().any(is_like)
+        })
     }
 
     /// Returns true if no write, and no work that one starts, changes the field in a read.

@@ -99,3 +99,13 @@ fn declared_mark_replaces_the_learned_one() {
 fn declared_field_that_no_response_has_is_an_error() {
     Setting { config: json!({ "success": { "cod": 0 } }), ..Setting::new(PATHS, with_code) }.run();
 }
+
+#[test]
+fn field_that_differs_between_resources_is_no_mark() {
+    let stamps: Handler = |state, request| match (handle(state, request), request.route) {
+        (Ok(_), [_, _, id, ..]) => (200, json!({ "created": format!("at {id}"), "tags": [] })),
+        (Ok(ticket), _) => (201, ticket),
+        (Err(status), _) => (status, Value::Null),
+    };
+    assert_eq!(Setting::new(PATHS, stamps).run().success, Value::Null);
+}
