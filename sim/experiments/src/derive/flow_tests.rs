@@ -200,3 +200,15 @@ fn write_follows_the_sibling_that_gives_it_work() {
     assert_eq!(setups, ["watchers", "hooks", "", "", ""]);
     assert_eq!(tried.source("events", "topic"), "hooks/{topic}");
 }
+
+#[test]
+fn only_server_is_not_probed_with_a_write_that_ends_it() {
+    fn serve(state: &mut Value, request: &Request<'_>) -> (u16, Value) {
+        if request.route == ["POST", "stop"] {
+            state["exit_after"] = 0.into();
+        }
+        (204, Value::Null)
+    }
+    let tried = Setting::new(" /add: { post: {} }\n /stop: { post: {} }", serve).run();
+    assert_eq!(Vec::from_iter(tried.operations.keys()), ["post-add"]);
+}

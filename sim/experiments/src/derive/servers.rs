@@ -151,7 +151,11 @@ pub(super) fn load(
     };
     match description {
         Description::Http { endpoints, bases } => {
-            let found = find_http_server(source, source.place, caller, &endpoints, &bases)?;
+            // Without a choice, no endpoint is probed: no operation could be blamed for a crash.
+            let has_one_server = source.server.is_some_and(|server| server.contains(':'))
+                || caller.config.programs.len() == 1 && caller.system.servers().len() == 1;
+            let probed = if has_one_server && bases.len() == 1 { &[] } else { &endpoints[..] };
+            let found = find_http_server(source, source.place, caller, probed, &bases)?;
             notes.extend(found.describe_choice(source.place));
             let Candidate { server, fit, .. } = found;
             for endpoint in endpoints {
