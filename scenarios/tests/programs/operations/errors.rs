@@ -70,6 +70,12 @@ pub(crate) fn crash_in_the_trial_is_a_failure_with_its_request() {
     const RESTARTS: &str = "--set config.programs.shop.restart=always BUG=aborts";
     for (settings, code, text) in [
         ("BUG=leaks", 1, "runs/out-of-memory"),
+        // With two ports, the search for the server sends the request first.
+        (
+            "--set config.api=['api.yaml'] --set config.programs.shop.ports=[81] BUG=aborts",
+            1,
+            "1 failure",
+        ),
         ("BUG=aborts", 1, "The experiment sends `POST /service`"),
         (RESTARTS, 1, "workload/panic"),
         ("BUG=stops", 4, "no failure"),

@@ -5,9 +5,9 @@ use super::fields::{list_slots, omit};
 use super::producers::Producer;
 use super::progress::{Omission, Task};
 use super::trial::{ApiTrial, Stop};
-use crate::data::TrialCrash;
+use crate::data::{NO_SESSION, TrialCrash};
 use squall_config::api::{Endpoint, to_unused};
-use squall_config::programs::{ACCOUNT, Argument, Declaration};
+use squall_config::programs::{ACCOUNT, Argument, Declaration, expand};
 use squall_engine::units::Span;
 
 /// The pause before a failed login is repeated. The trial logs in after each write, which can
@@ -61,6 +61,10 @@ impl ApiTrial<'_> {
             return Ok(());
         };
         let mut last = call.declaration(self.config).clone();
+        if call.session == NO_SESSION && call.args.is_empty() {
+            // The probe for a server leaves the parameters of its path empty.
+            last.http = last.http.map(|line| expand(&line, &mut |_| String::new()));
+        }
         for (name, argument) in &mut last.args {
             // An id without an earlier call is one that the trial has invented.
             if argument.source().is_some() && call.ancestors.is_empty() {

@@ -2,7 +2,7 @@
 
 use super::calls::TrialCaller;
 use super::{Args, CallCounts};
-use crate::data::{NO_SESSION, Reply};
+use crate::data::{NO_SESSION, Reply, TrialCrash};
 use crate::run::caller::SESSION;
 use serde_json::Value;
 use squall_config::api::{Description, Endpoint, Source, openapi, to_unused};
@@ -134,11 +134,19 @@ fn fetch(
     openapi::read(&root, earlier).map_err(|problem| format!("{url}: {problem}"))
 }
 
+fn has_crashed_a_probe(endpoint: &Endpoint, crashes: &[TrialCrash]) -> bool {
+    let path = expand(&endpoint.path, &mut |_| String::new());
+    let mut probes =
+        crashes.iter().flat_map(|crash| &crash.suspects).filter(|request| !request.derived);
+    probes.any(|probe| probe.line().starts_with(&endpoint.method) && probe.line().ends_with(&path))
+}
+
 /// Appends an entry's endpoints to `all`, with their servers, and lines for the report to `notes`.
 pub(super) fn load(
     source: Source<'_>,
     caller: &mut TrialCaller<'_>,
     directory: &Path,
+    crashes: &[TrialCrash],
     all: &mut Vec<Endpoint>,
     notes: &mut Vec<String>,
 ) -> Result<(), String> {
@@ -154,8 +162,10 @@ pub(super) fn load(
             // Without a choice, no endpoint is probed: no operation could be blamed for a crash.
             let has_one_server = source.server.is_some_and(|server| server.contains(':'))
                 || caller.config.programs.len() == 1 && caller.system.servers().len() == 1;
-            let probed = if has_one_server && bases.len() == 1 { &[] } else { &endpoints[..] };
-            let found = find_http_server(source, source.place, caller, probed, &bases)?;
+            let mut probed =
+                if has_one_server && bases.len() == 1 { Vec::new() } else { endpoints.clone() };
+            probed.retain(|endpoint| !has_crashed_a_probe(endpoint, crashes));
+            let found = find_http_server(source, source.place, caller, &probed, &bases)?;
             notes.extend(found.describe_choice(source.place));
             let Candidate { server, fit, .. } = found;
             for endpoint in endpoints {

@@ -93,6 +93,12 @@ impl Candidate {
         reply.is_success() && self.rejects(reply)
     }
 
+    /// Returns true if a later reply to a read has a value that an unknown id does not get.
+    fn is_other_state(&self, read: &Sample, reply: &Reply) -> bool {
+        let is_like = |probe: &Reply| probe.body[&self.field] == reply.body[&self.field];
+        self.is_error_in_2xx(reply) && !read.probes.iter().any(is_like)
+    }
+
     /// Returns true if the field is beside the data, and not in an envelope around it.
     fn may_be_state(&self, samples: &[Sample]) -> bool {
         let mut marked = samples.iter().filter(|sample| self.is_in(&sample.reply));
@@ -278,7 +284,7 @@ impl ApiTrial<'_> {
                 return false;
             }
         }
-        !may_be_state || self.outlasts_writes(caller, candidate, samples)
+        self.outlasts_writes(caller, candidate, samples)
     }
 
     /// Returns true if a newer resource has another value, such as the time of its creation.
@@ -293,9 +299,7 @@ impl ApiTrial<'_> {
         let data = caller.new_data_set();
         reads.filter(|read| !read.probes.is_empty()).any(|read| {
             let reply = self.call_on(caller, &read.request, data);
-            let is_like =
-                |probe: &Reply| probe.body[&candidate.field] == reply.body[&candidate.field];
-            candidate.is_error_in_2xx(&reply) && !read.probes.iter().any(is_like)
+            candidate.is_other_state(read, &reply)
         })
     }
 
@@ -306,13 +310,15 @@ impl ApiTrial<'_> {
         candidate: &Candidate,
         samples: &[Sample],
     ) -> bool {
+        let may_be_state = candidate.may_be_state(samples);
         let mut pending: Vec<(&Sample, DataSet)> = Vec::new();
         for write in samples.iter().filter(|sample| !sample.is_read) {
-            if write.request.args.contains_key(&candidate.field) {
+            if may_be_state && write.request.args.contains_key(&candidate.field) {
                 return false;
             }
             let data = caller.new_data_set();
             self.call_on(caller, &write.request, data);
+            self.renew_unchecked_session(caller);
             let is_related = |read: &&Sample| {
                 let is_shared = |source| {
                     source == write.name || write.request.sources().any(|other| other == source)
@@ -328,9 +334,9 @@ impl ApiTrial<'_> {
             _ = self.log_in(caller, false);
             for (read, data) in &pending {
                 let reply = self.call_on(caller, &read.request, *data);
-                let is_like =
-                    |probe: &Reply| probe.body[&candidate.field] == reply.body[&candidate.field];
-                if candidate.is_error_in_2xx(&reply) && !read.probes.iter().any(is_like) {
+                if candidate.is_other_state(read, &reply)
+                    && (may_be_state || has_nested_data(&reply))
+                {
                     return false;
                 }
             }

@@ -79,7 +79,13 @@ fn state_of_a_resource_is_no_mark() {
     };
     let has_default: Handler =
         |state, request| (200, handle(state, request).unwrap_or(json!({ "status": "unknown" })));
-    for handler in [queues, has_default] {
+    let has_no_id: Handler = |state, request| match (handle(state, request), request.route[0]) {
+        (Ok(ticket), "GET") => (200, json!({ "status": ticket["status"], "tags": [] })),
+        (Ok(body), _) => (200, body),
+        (Err(403), _) => (200, json!({ "status": "queued" })),
+        (Err(status), _) => (status, Value::Null),
+    };
+    for handler in [queues, has_default, has_no_id] {
         let tried = Setting::new(PATHS, handler).run();
         assert_eq!((&tried.success, tried.operations.len()), (&Value::Null, 4), "{}", tried.report);
     }

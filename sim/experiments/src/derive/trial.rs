@@ -126,7 +126,9 @@ impl<'a> ApiTrial<'a> {
         // The trial must notice an operation that ends the session.
         caller.renews_sessions = false;
         let caller = &mut caller;
-        self.load(caller).map_err(Stop::Error)?;
+        let loaded = self.load(caller);
+        self.record_crash(caller, &Task::Reboot)?;
+        loaded.map_err(Stop::Error)?;
         self.begin(caller)?;
         while let Some(task) = self.progress.tasks.pop_front() {
             self.progress.finished_tasks += 1;
@@ -152,7 +154,14 @@ impl<'a> ApiTrial<'a> {
         self.watched = None;
         for entry in &self.config.api {
             let (endpoints, notes) = (&mut self.endpoints, &mut self.server_notes);
-            servers::load(Source::new(entry), caller, self.directory, endpoints, notes)?;
+            servers::load(
+                Source::new(entry),
+                caller,
+                self.directory,
+                &self.progress.crashes,
+                endpoints,
+                notes,
+            )?;
         }
         self.load_recording(caller)?;
         self.conditional_updates = self.endpoints.iter().filter_map(to_conditional).collect();

@@ -20,6 +20,8 @@ pub(crate) struct UnexpectedExit {
     pub(crate) quote: Option<String>,
     /// Whether a correct program may exit in this way because of a fault.
     pub(crate) is_excusable: bool,
+    /// Whether the status is not 0.
+    pub(crate) is_failure: bool,
 }
 
 #[derive(Default)]
@@ -90,10 +92,9 @@ impl Exits {
         list
     }
 
-    /// Lists the exits that a crash signal or a crash report explains, with their times.
+    /// Lists the exits whose status is not 0, with their times.
     pub(super) fn list_crashes(&self, roster: &Roster) -> impl Iterator<Item = (Time, Panic)> {
-        let crashes =
-            self.unexpected.iter().filter(|(_, exit)| !exit.is_excusable || exit.quote.is_some());
+        let crashes = self.unexpected.iter().filter(|(_, exit)| exit.is_failure);
         crashes.map(|(moment, UnexpectedExit { node, text, quote, .. })| {
             let cause = format!(
                 "{}: {}",

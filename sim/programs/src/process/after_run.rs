@@ -113,6 +113,7 @@ impl Survivor {
                         text,
                         quote: None,
                         is_excusable: false,
+                        is_failure: true,
                     });
                     continue;
                 }

@@ -192,7 +192,13 @@ impl Process {
 
     fn record_unexpected_exit(&self, exit: &Exit, now: u64, is_excusable: bool) {
         let (text, quote) = (exit.text.clone(), self.log.crash.crash_line(now).map(String::from));
-        let exit = UnexpectedExit { node: self.id, text, quote, is_excusable };
+        let exit = UnexpectedExit {
+            node: self.id,
+            text,
+            quote,
+            is_excusable,
+            is_failure: exit.is_failure,
+        };
         self.run.health().exits.record(exit);
     }
 

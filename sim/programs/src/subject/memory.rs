@@ -24,7 +24,7 @@ fn describe_faults(outcome: &Outcome) -> Option<String> {
 }
 
 /// Fails a run if the excess recurs, and its control stays below half the limit. `run_afresh` uses
-/// no snapshot, since a restored process can have more private pages.
+/// no snapshot, since a restored process lacks its pages of zeros.
 pub(super) fn judge(
     plan: &Plan,
     excess: &MemoryExcess,
