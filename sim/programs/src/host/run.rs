@@ -154,17 +154,17 @@ impl Run {
         stdout: StdoutUse,
         handles: &RunHandles,
     ) -> Result<Run, PlanError> {
-        let roster = Roster::new(&plan.cluster, &[]);
-        check_commands_installed(config, &roster)?;
+        let roster = to_runnable_roster(plan, config)?;
         let transcript = create_transcript(config, &roster, stdout)?;
         let mut settings = tracer_settings(plan, config, &roster, &options, handles, cores);
         let TracerOptions { has_change_steps, original_duration, rules, .. } = options;
+        let duration = plan.scenario.duration.max(original_duration.unwrap_or_default());
         let containers = Containers::new(config, &roster, rules)?;
         settings.has_shared_mounts = containers.has_shared_mounts();
         let (tracer, handle) = start_tracer(&settings, handles)?;
         Ok(Run {
             addresses: RefCell::new(options.to_addresses(config, &roster)),
-            duration: plan.scenario.duration.max(original_duration.unwrap_or_default()),
+            duration,
             calm_start: Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm),
             can_fill_disk: settings.disk.can_fill,
             has_disk_faults: has_change_steps || has_disk_faults(&plan.faults),
@@ -593,4 +593,11 @@ fn setup_error(error: &Error) -> PlanError {
         return PlanError(format!("programs cannot run here: {error}"));
     }
     PlanError(format!("programs cannot run here: {error}\n{}", crate::host::doctor::remedy(error)))
+}
+
+/// Returns the nodes of a plan, or an error if the host lacks one of their commands.
+fn to_runnable_roster(plan: &Plan, config: &Config) -> Result<Roster, PlanError> {
+    let roster = Roster::new(&plan.cluster, &[]);
+    check_commands_installed(config, &roster)?;
+    Ok(roster)
 }
