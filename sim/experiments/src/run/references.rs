@@ -5,8 +5,8 @@ use super::script::{HOLD, Script, ScriptCaller};
 use super::system::{Action, Watch};
 use super::watching::{Performance, count_calls};
 use crate::data::{
-    Call, Delays, Disruption, Experiment, Fault, Hold, Point, Request, RequestHold, Schedule,
-    Stall, State, Trial, Variation,
+    Call, Delays, Experiment, Hold, Point, Request, RequestHold, Schedule, Stall, State, Trial,
+    Variation,
 };
 use squall_engine::plan::Plan;
 use squall_engine::subject::PlanError;
@@ -133,24 +133,22 @@ impl Variation {
 }
 
 impl Delays {
-    /// Returns the delays of a trial. Each request gets one, since it may have waited for another.
+    /// Returns the delays of a trial. A race holds each request, which may wait for the other.
     pub(crate) fn of_trial(experiment: &Experiment, trial: &Trial) -> Delays {
         let has_calls = trial
             .steps
             .iter()
             .any(|step| !step.is_background && matches!(step.point, Some(Point::Call(_))));
         let mut holds = Vec::new();
-        for (index, Request { client, .. }) in experiment.requests.iter().enumerate() {
+        // A hold can cause a timeout and a retry, whose harm would excuse the same harm of a fault.
+        let held = if experiment.has_fault { &[] } else { &experiment.requests[..] };
+        for (index, Request { client, .. }) in held.iter().enumerate() {
             let Some(arrival) = trial.steps.iter().find(|step| step.client == Some(*client)) else {
                 continue;
             };
             let is_lock = matches!(experiment.schedule, Schedule::Stall(_));
             let point = match &experiment.schedule {
-                Schedule::Hold(Hold(point))
-                | Schedule::Stall(Stall(point))
-                | Schedule::Fault(Fault { at: point, disruption: Disruption::Delay, .. })
-                    if index == 0 =>
-                {
+                Schedule::Hold(Hold(point)) | Schedule::Stall(Stall(point)) if index == 0 => {
                     point.clone()
                 }
                 _ if has_calls && !is_lock => Point::Call(0),
