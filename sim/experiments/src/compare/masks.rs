@@ -67,6 +67,8 @@ fn has_generated(
 pub struct Masks {
     /// The entries of `compare.ignore`.
     ignored: Vec<String>,
+    /// The fields that concurrency changes without any write, such as a count of connections.
+    pub(crate) gauges: BTreeSet<String>,
     /// The operations whose responses differ within a sample. The others need no masks.
     differing: BTreeSet<String>,
     samples: Vec<(Relation, State, State)>,
@@ -113,8 +115,11 @@ impl Masks {
         let mut samples = std::mem::take(&mut self.samples);
         samples.push((relation, one, other));
         // Comparing an object as a list renames the fields inside it, so start again.
-        *self =
-            Masks { differing: std::mem::take(&mut self.differing), ..Masks::new(&self.ignored) };
+        *self = Masks {
+            differing: std::mem::take(&mut self.differing),
+            gauges: std::mem::take(&mut self.gauges),
+            ..Masks::new(&self.ignored)
+        };
         while samples.iter().any(|(relation, one, other)| self.learn_keys(relation, one, other)) {}
         for (relation, one, other) in &samples {
             self.learn_values(relation, one, other);
@@ -213,7 +218,11 @@ impl Masks {
     }
 
     pub(crate) fn is_skipped(&self, field: &str) -> bool {
-        self.ignored.iter().chain(&self.unstable).any(|pattern| covers(pattern, field))
+        self.ignored
+            .iter()
+            .chain(&self.unstable)
+            .chain(&self.gauges)
+            .any(|pattern| covers(pattern, field))
     }
 
     pub(crate) fn is_varying(&self, field: &str) -> bool {
@@ -294,6 +303,6 @@ impl Masks {
         let scalars = self.varying.union(&self.generated).filter(|field| !self.is_skipped(field));
         let keys = self.keyed.iter().map(|field| format!("the keys of {field}"));
         let whole = self.unstable.iter().map(|field| format!("all of {field}"));
-        scalars.cloned().chain(keys).chain(whole).collect()
+        scalars.chain(&self.gauges).cloned().chain(keys).chain(whole).collect()
     }
 }

@@ -111,6 +111,10 @@ pub(crate) enum Variation {
     Delayed(Delays),
     /// The reads come this much later, unless the programs are too busy to wait that long.
     Aged(Span),
+    /// Two clients first send each read, in turn or at once. The latter opens more connections.
+    DoubleReads {
+        at_once: bool,
+    },
     /// The boot has another seed and date, which changes random values.
     Reseeded,
     /// The run ends by repeating a write, as experiments do.

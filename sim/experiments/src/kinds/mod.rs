@@ -48,14 +48,20 @@ pub(crate) trait Kind {
     /// `clients` is the order in which the experiment has its requests.
     fn allowed(&self, clients: Order, trial: &Trial) -> Allowed;
 
-    /// Like [`Judge::find_nearest`], for a kind that learns further masks.
+    /// Like [`Judge::find_nearest`], with the further masks that this kind needs.
     fn find_nearest(
         &self,
         judge: &mut Judge<'_>,
         allowed: &Allowed,
         trial: &Trial,
     ) -> Result<Option<Nearest>, PlanError> {
-        judge.find_nearest(allowed, trial)
+        let nearest = judge.find_nearest(allowed, trial)?;
+        match &nearest {
+            Some(found) if judge.learn_gauges(trial, &found.differences)? => {
+                judge.find_nearest(allowed, trial)
+            }
+            Some(_) | None => Ok(nearest),
+        }
     }
 
     /// Describes the statuses that the rules have allowed in a trial that has passed.

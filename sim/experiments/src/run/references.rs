@@ -6,7 +6,7 @@ use super::system::{Action, Watch};
 use super::watching::{Performance, count_calls};
 use crate::data::{
     Call, Delays, Experiment, Hold, Point, Request, RequestHold, Schedule, Stall, State, Trial,
-    Variation,
+    Variation, is_write,
 };
 use squall_engine::plan::Plan;
 use squall_engine::subject::PlanError;
@@ -66,6 +66,7 @@ impl Variation {
                 return Ok(());
             }
             Variation::Delayed(delays) => script.wait += delays.reads,
+            Variation::DoubleReads { at_once } => send_double_reads(script, *at_once),
             Variation::Aged(age) => {
                 let (start, mut steps_left) = (script.caller.system.now(), AGEING_STEPS_MAX);
                 script.caller.idle(*age, &mut steps_left);
@@ -179,6 +180,20 @@ impl Delays {
             steps.extend(caller.system.take_steps());
         }
         Performance { replies, reached: None, steps }
+    }
+}
+
+fn send_double_reads(script: &mut Script<'_, '_>, at_once: bool) {
+    let caller = &mut *script.caller;
+    for name in script.experiment.reads.iter().filter(|name| !is_write(caller.config, name)) {
+        let Some((_, call)) = caller.list_calls(name).pop() else { continue };
+        caller.system.send(&call);
+        if !at_once {
+            caller.finish(0);
+        }
+        caller.system.send(&Call { client: 1, ..call });
+        caller.finish(0);
+        caller.finish(1);
     }
 }
 

@@ -3,7 +3,7 @@
 use super::revised::verdict;
 use super::search::{kind_of, run, start};
 use super::services::{Data, INCREMENT, SELECT, Service, Statement, UPDATE, statement};
-use super::transcript::{after_reply, experiment, kill};
+use super::transcript::{after_reply, experiment, kill, twins};
 use crate::{History, Selection};
 use serde_json::{Value, json};
 use squall_engine::units::Span;
@@ -127,4 +127,22 @@ fn duration_of_a_held_request_is_masked_and_hides_no_other_field() {
         .map(|write| verdict(&Service::new(&[begin, SELECT, write, end], show), hold.clone(), 2));
     assert_eq!(correct, "passed: compared\nmasked: read/slowest\n");
     assert_begins(&broken, "no-serial-order: read/sum, after write+write, also in read/tasks\n");
+}
+
+#[test]
+fn size_of_a_pool_is_masked_and_hides_no_other_field() {
+    let take = statement("BEGIN", |data, _| {
+        *data.variable("busy") += 1;
+        *data.variable("open") = (*data.variable("open")).max(*data.variable("busy"));
+    });
+    let give = statement("COMMIT", |data, handler| {
+        *data.variable("busy") -= 1;
+        handler.body = json!({ "open": *data.variable("open"), "tasks": data.row("count") });
+    });
+    let [correct, broken] = [INCREMENT, UPDATE].map(|write| {
+        let service = Service::new(&[take, SELECT, write, give], give);
+        verdict(&service.with("read", json!({ "http": "GET /item" }), &[take, give]), twins(), 2)
+    });
+    assert_eq!(correct, "passed: compared\nmasked: read/open\n");
+    assert_begins(&broken, "no-serial-order: read/tasks, after write+write\n");
 }
