@@ -43,7 +43,7 @@ pub(crate) fn error_inside_a_200_is_a_rejection() {
         "status 200 with \"code\": 2",
     ];
     project.expect(&format!("{PAIRS} BUG=rents-twice"), 1, &texts);
-    project.expect(&format!("{PAIRS} --out correct"), 0, &["\"code\": 3"]);
+    project.expect(&format!("{PAIRS} --out correct"), 0, &["5 pairs", "0 vacuous in all"]);
     project.expect(
         &format!("{PAIRS} --set config.success={{code={{a=1}}}}"),
         2,

@@ -199,5 +199,5 @@ pub(crate) fn error_leaves_no_earlier_pass() {
     assert!(report.contains(r#"tests="1" failures="0" errors="1""#), "{report}");
     let summary = read_json(&project, "squall-out/summary.json");
     assert_eq!((&summary["exit"], &summary["runs"]), (&json!(2), &json!(0)));
-    project.expect("merge squall-out --out merged", 4, &["incomplete"]);
+    project.expect("merge squall-out --out merged", 2, &["its test has ended with an error"]);
 }
