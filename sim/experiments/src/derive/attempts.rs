@@ -18,7 +18,7 @@ use crate::data::Reply;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use squall_config::api::Endpoint;
-use squall_config::programs::{Declaration, expand, plain_text};
+use squall_config::programs::{Argument, Declaration, expand, plain_text};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -270,6 +270,16 @@ impl ApiTrial<'_> {
         crate::data::hash(&links.to_string())
     }
 
+    /// Returns true if a guess leaves a path parameter empty, which selects another route.
+    fn has_empty_segment(&self, endpoint: &Endpoint, declaration: &Declaration) -> bool {
+        let path = declaration.line().split('?').next().unwrap_or_default();
+        declaration.args.iter().any(|(name, argument)| {
+            *argument == Argument::Choice(vec!["".into()])
+                && path.contains(&format!("/{{{name}}}"))
+                && self.overrides[&endpoint.name]["args"][name].is_null()
+        })
+    }
+
     fn choose_budget(&self, endpoint: &Endpoint) -> Budget {
         let (item, noun) = (format!("{}/{{}}", pattern_of(&endpoint.path)), noun_of(endpoint));
         let is_user = |other: &Endpoint| {
@@ -339,7 +349,7 @@ impl ApiTrial<'_> {
             if declaration.setup.is_empty() {
                 declaration.setup = setup.to_vec();
             }
-            if tried.contains(&declaration) {
+            if tried.contains(&declaration) || self.has_empty_segment(endpoint, &declaration) {
                 continue;
             }
             tried.push(declaration.clone());

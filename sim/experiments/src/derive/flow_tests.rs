@@ -212,3 +212,19 @@ fn only_server_is_not_probed_with_a_write_that_ends_it() {
     let tried = Setting::new(" /add: { post: {} }\n /stop: { post: {} }", serve).run();
     assert_eq!(Vec::from_iter(tried.operations.keys()), ["post-add"]);
 }
+
+#[test]
+fn empty_id_that_reaches_the_list_is_no_success() {
+    fn serve(_: &mut Value, Request { route, .. }: &Request<'_>) -> (u16, Value) {
+        match route {
+            ["GET", "logs"] | ["GET", "logs", ""] => (200, json!([])),
+            _ => reject("'id' is invalid"),
+        }
+    }
+    let paths = "
+ /logs: { get: { operationId: list } }
+ /logs/{id}:
+   parameters: [{ name: id, in: path, required: true, schema: { type: string } }]
+   get: { operationId: get }";
+    assert_eq!(Vec::from_iter(Setting::new(paths, serve).run().operations.keys()), ["list"]);
+}
