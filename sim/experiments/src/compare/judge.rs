@@ -180,12 +180,11 @@ impl<'a> Judge<'a> {
         order: &[u32],
         variation: &Variation,
     ) -> Result<Option<Arc<Trial>>, PlanError> {
-        let mut experiment = self.experiment.clone();
         if self.reading == Reading::Early && *variation == Variation::Twice {
-            // If the first data aged before the second is read, its state would be masked.
-            (experiment.settling_time, experiment.has_fault) = (None, false);
+            let experiment = Experiment { settling_time: None, ..self.experiment.clone() };
+            return self.run_plan(&Variation::TwiceSoon.to_plan(&experiment, order, self.plan));
         }
-        self.run_plan(&variation.to_plan(&experiment, order, self.plan))
+        self.run_plan(&variation.to_plan(&self.experiment, order, self.plan))
     }
 
     fn run_plan(&self, plan: &Plan) -> Result<Option<Arc<Trial>>, PlanError> {

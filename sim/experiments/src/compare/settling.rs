@@ -3,7 +3,7 @@
 use super::differences::compare;
 use super::judge::Judge;
 use super::masks::Masks;
-use crate::data::{Trial, Variation};
+use crate::data::{Experiment, Schedule, Trial, Variation};
 use crate::run::waits::WATCH_LIMIT;
 use squall_engine::subject::PlanError;
 use squall_engine::units::Span;
@@ -31,6 +31,21 @@ impl Judge<'_> {
     fn list_changing(&self, earlier: &Trial, later: &Trial) -> BTreeSet<String> {
         let differences = compare(&self.masks, &later.state, &earlier.state);
         differences.into_iter().map(|difference| difference.field).collect()
+    }
+
+    /// Returns the fields that change without any write, such as the time of a session's last use.
+    fn list_unrelated(&self) -> Result<BTreeSet<String>, PlanError> {
+        let [early, late] = [Variation::Plain, Variation::Aged(WATCH_LIMIT)].map(|variation| {
+            let reads = self.experiment.reads.clone();
+            self.run_control(&Experiment {
+                reads,
+                ..Experiment::standalone(Schedule::Reference(variation))
+            })
+        });
+        Ok(early?
+            .zip(late?)
+            .map(|(early, late)| self.list_changing(&early, &late))
+            .unwrap_or_default())
     }
 
     /// Returns the fields that change in both of the last two intervals, such as an age.
@@ -66,10 +81,15 @@ impl Judge<'_> {
         if changes.is_empty() {
             return Ok(settling);
         }
-        let unsettled = self.list_unsettled(&ages, &last)?;
+        let unrelated = self.list_unrelated()?;
+        if changes.iter().all(|change| unrelated.contains(&change.field)) {
+            return Ok(settling);
+        }
+        let mut unsettled = self.list_unsettled(&ages, &last)?;
         if let Some(field) = unsettled.first() {
             settling.notes.push(format!("`{field}` never stops changing, so no read waits for it"));
         }
+        unsettled.extend(unrelated);
         changes.retain(|change| !unsettled.contains(&change.field));
         if changes.is_empty() {
             return Ok(settling);

@@ -103,6 +103,8 @@ pub(crate) enum Variation {
     Later,
     /// The experiment is repeated with new data, which changes sequential ids.
     Twice,
+    /// The same without long waits. If the first data aged meanwhile, its state would be masked.
+    TwiceSoon,
     /// This node is killed before the setup, which changes terms and instance ids.
     Restarted(String),
     /// A pause separates the requests, in which workers can finish.

@@ -65,6 +65,9 @@ impl Variation {
                 script.read(&mut trial.state, false);
                 return Ok(());
             }
+            Variation::TwiceSoon if has_fault => {
+                script.wait = script.wait.saturating_sub(script.recovers_within)
+            }
             Variation::Delayed(delays) => script.wait += delays.reads,
             Variation::DoubleReads { at_once } => send_double_reads(script, *at_once),
             Variation::Aged(age) => {
@@ -79,7 +82,7 @@ impl Variation {
             Variation::Plain if has_fault => script.repeat_write(trial)?,
             Variation::RepeatedWrite => script.repeat_write(trial)?,
             Variation::Idle => count_calls(&steps, &mut trial.calls),
-            Variation::Twice => {
+            Variation::Twice | Variation::TwiceSoon => {
                 let mut second = Trial::default();
                 script.caller.keys += 1;
                 script.send_requests(&perform, &mut second)?;

@@ -110,6 +110,14 @@ fn age_that_never_settles_needs_no_late_read() {
 }
 
 #[test]
+fn field_that_changes_without_any_write_needs_no_late_read() {
+    let show = statement("SELECT count", |data, handler| {
+        handler.body = json!({ "is_warm": millis(data) > 100_000, "count": data.row("count") });
+    });
+    assert_eq!(plan_kill(&Service::new(&[INCREMENT], show))["settling_time"], Value::Null);
+}
+
+#[test]
 fn duration_of_a_held_request_is_masked_and_hides_no_other_field() {
     let begin = statement("BEGIN", |data, handler| {
         _ = handler.args.insert("at".into(), millis(data).into())
