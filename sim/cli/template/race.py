@@ -412,7 +412,7 @@ class Call:
         self.follow_redirects()
         is_success = 200 <= response.status < 300 or response.status in request.succeeds
         has_errors = '"query"' in (request.body or "") and follow(parse_json(response.text), "/errors/0")
-        has_errors = has_errors or has_error_in_body(parse_json(response.text))
+        is_success = is_success and not has_error_in_body(parse_json(response.text))
         response.ok = is_success and response.status not in request.fails and not has_errors
         response.value = decode(request, response)
         for name, (kind, where) in request.capture.items() if response.ok else []:
