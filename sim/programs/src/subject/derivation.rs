@@ -3,11 +3,11 @@
 
 use super::{Purpose, StartedRun, recordings, start_run};
 use crate::config::build::{ReadFiles, remove_incidentals};
-use crate::config::{Client, Config};
+use crate::config::{Client, Config, SuccessMark};
 use crate::experiments::Booted;
 use crate::host::{Epilogue, ProgramHost, ProgramProtocol};
 use crate::server::Programs;
-use crate::workloads::declared::{Codec, Rounds, Secrets};
+use crate::workloads::declared::{Codec, EXPECTED_MARK, Rounds, Secrets};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use squall::captured_values::CapturedValues;
@@ -159,6 +159,9 @@ pub(crate) fn derive(
     }
     if let Some(message) = crate::validate::commands::check_start(&config) {
         return Err(document.error_at(&["config", "start"], message.to_string()));
+    }
+    if let Some(field) = config.success.as_ref().and_then(SuccessMark::find_invalid_field) {
+        return Err(document.error_at(&["config", "success", field], EXPECTED_MARK.to_string()));
     }
     config.operations.retain(|_, it| !it.skip);
     let directory = Path::new(document.name()).parent().unwrap_or(Path::new(""));

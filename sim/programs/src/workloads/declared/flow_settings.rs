@@ -6,6 +6,9 @@ use crate::config::{ACCOUNT, Capture, Client, Config, Declaration, Session, expa
 use squall::engine::scenario::tables::{Arrivals, Checks, Consistency, TimeLimit};
 use squall::engine::scenario::{Roster, Scenario};
 
+/// The error for an invalid value in `config.success`.
+pub(crate) const EXPECTED_MARK: &str = "expected a number, a text, a boolean or a list of those";
+
 /// Returns true if the session has a value for the placeholder `name`.
 pub(super) fn is_session_value(name: &str, config: &Config) -> bool {
     config.session.as_ref().is_some_and(|session| {
@@ -48,10 +51,7 @@ pub(super) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
                 "`success` needs `--api`, or operations with `http` or `grpc`".to_string(),
             );
         } else if let Some(field) = mark.find_invalid_field() {
-            return invalid(
-                &["config", "success", field],
-                "expected a number, a text, a boolean or a list of those".to_string(),
-            );
+            return invalid(&["config", "success", field], EXPECTED_MARK.to_string());
         }
     }
     if let Some((key, problem)) = config.find_compare_problem(&Roster::new(&scenario.cluster, &[]))

@@ -33,6 +33,7 @@ pub(crate) use attempts::{Attempt, Record};
 pub(crate) use call::{Arg, Args, Call, CallResult, call_of};
 pub(crate) use codec::{Codec, Hop, Invocation, escape_url};
 pub(crate) use comparisons::{FaultTimes, name_recovery};
+pub(crate) use flow_settings::EXPECTED_MARK;
 pub(crate) use generator::example_value;
 pub(crate) use read_backs::Loss;
 pub(crate) use recovery::Rounds;
