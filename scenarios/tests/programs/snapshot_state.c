@@ -111,6 +111,7 @@ static void observe_ipc(void) {
 int main(void) {
     // A snapshot is taken only if it is cheaper than the boot.
     for (int i = access("/new", F_OK) ? 200000000 : 0; i; i--) hash = hash * hash + i;
+    if (!access("/conf/is-large", F_OK)) memset(sbrk(24000000), 1, 24000000);
     create_state();
     int is_daemon = !fork();
     if (is_daemon && setsid() && fork()) return 0;

@@ -88,7 +88,9 @@ x-squall: { faults: [], scenario: { duration: 1s, calm: 1s } }";
 
 pub(crate) fn sweep_names_the_node_that_boots_again() {
     let sweep = "sweep --seeds 16..26 --jobs 1";
-    let stderr = squall(&project("note"), sweep, ("SQUALL_SNAPSHOT_MEMORY", "10MB")).stderr;
+    // The program then fills 24 MB, which exceeds the three eighths that a boot may take.
+    let project = project("note").with("conf/is-large", "");
+    let stderr = squall(&project, sweep, ("SQUALL_SNAPSHOT_MEMORY", "60MB")).stderr;
     let note = stderr.lines().find(|line| line.contains("app1 had to boot again"));
     assert!(
         note.is_some_and(|it| it.ends_with("too large for SQUALL_SNAPSHOT_MEMORY")),
