@@ -1,7 +1,7 @@
 //! One transcript for each rule by which the judge allows a difference.
 
-use super::services::{INCREMENT, SHOW_COUNT, Service, Statement, statement};
-use super::transcript::{RECOVERS_WITHIN, after_reply, kill, twins};
+use super::services::{INCREMENT, SELECT, SHOW_COUNT, Service, Statement, statement};
+use super::transcript::{RECOVERS_WITHIN, after_reply, experiment, kill, twins};
 use expect_test::expect;
 use serde_json::json;
 use squall_engine::ids::Time;
@@ -209,4 +209,38 @@ fn fields_that_depend_on_chance_are_masked() {
         masked: read/token
     "#]]
     .assert_eq(&Service::new(&[INCREMENT, draw], show).transcript(twins()));
+}
+
+#[test]
+fn error_in_a_body_excuses_two_successes_only_after_a_deletion() {
+    let take = statement("UPDATE count", |data, handler| {
+        *data.row("count") = 1;
+        if handler.read == 1 {
+            handler.body = json!({ "error": 7 });
+        }
+    });
+    for (line, expected) in
+        [("DELETE /item", "passed: compared"), ("POST /item", "no-serial-order")]
+    {
+        let service =
+            Service::new(&[], SHOW_COUNT).with("write", json!({ "http": line }), &[SELECT, take]);
+        let transcript = service.transcript(twins());
+        assert!(transcript.contains(expected), "{transcript}");
+    }
+}
+
+#[test]
+fn request_with_an_error_in_its_body_may_count_after_a_fault() {
+    let begin = statement("UPDATE count", |data, handler| {
+        *data.row("count") += 1;
+        handler.body = json!({ "error": 500 });
+    });
+    let end = statement("SELECT 1", |_, handler| handler.body = json!({}));
+    let reset = json!({ "fault": { "at": { "call": 0 }, "cuts": true, "repeats": false } });
+    let transcript =
+        Service::new(&[begin, end], SHOW_COUNT).transcript(experiment(&["write"], reset));
+    assert!(
+        transcript.contains("with 500") && transcript.contains("passed: compared"),
+        "{transcript}"
+    );
 }

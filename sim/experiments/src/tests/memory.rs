@@ -94,7 +94,9 @@ impl<'a> Memory<'a> {
         } else if status == 200 && request.call.operation == "write" && self.service.has_job() {
             self.jobs.insert(self.data.now + JOB_DELAY);
         }
+        let error_in_body = request.handler.body.get("error").map(Value::to_string);
         let class = match status {
+            _ if error_in_body.is_some() => Class::Rejected,
             200..300 => Class::Succeeded,
             300..500 => Class::Rejected,
             _ => Class::Unknown,
@@ -106,6 +108,7 @@ impl<'a> Memory<'a> {
             path: path.to_string(),
             class,
             status,
+            error_in_body,
             body: if class == Class::Succeeded { request.handler.body } else { Value::Null },
             request: line.to_string(),
             args: request.call.args,
