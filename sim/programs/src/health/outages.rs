@@ -19,18 +19,23 @@ pub(super) fn warnings(
     timeline: &Timeline,
 ) -> Vec<(NodeId, ProtocolWarning)> {
     let mut warnings: Vec<(NodeId, ProtocolWarning)> = Vec::new();
+    let declared = run.cluster().declared.clone();
+    let listed = declared.map(|declared| declared.list_listed_errors()).unwrap_or_default();
+    // While a write gets the 5xx that it lists, the services behind it return that status too.
+    let is_listed = |error: &str, sent: Time| {
+        listed.iter().any(|(status, period)| {
+            period.contains(&sent) && error.starts_with(&status.to_string())
+        })
+    };
     for ((peers, route), row) in &table.rows {
         let Ok(node) = peers.server else { continue };
         let is_failure = |it: &&Sample| {
-            it.failure().is_some()
+            it.failure().is_some_and(|error| !is_listed(error, it.sent))
                 && !it.is_served
                 && !it.is_long_poll
                 && timeline.faults_end <= it.sent
         };
         let Some(last) = row.samples.iter().rfind(is_failure) else { continue };
-        if last.failure().is_some_and(|error| is_listed_error(config, error)) {
-            continue;
-        }
         let replicas = replicas_of(node, config, &run.roster);
         let alike = table.rows.iter().filter(|((other, other_route), _)| {
             other.port == peers.port
@@ -63,12 +68,4 @@ pub(super) fn warnings(
         warnings.push((node, moment.warning(Waiver::IdleNodes.name(), sentence, 1)));
     }
     warnings
-}
-
-/// Returns true for the status line of a 5xx that a derived write gets once its data is used up.
-/// The services behind that write return it too, on routes of their own.
-pub(super) fn is_listed_error(config: &Config, error: &str) -> bool {
-    let derived = config.operations.values().filter(|operation| operation.derived);
-    let mut statuses = derived.flat_map(|operation| &operation.fails);
-    statuses.any(|status| *status >= 500 && error.starts_with(&status.to_string()))
 }

@@ -247,8 +247,7 @@ impl Findings {
                 self.suspects.push(Suspect {
                     services: config.programs.keys().cloned().collect(),
                     // `failing-operations` reports an operation that never succeeds.
-                    warns: declared.has_success(&name)
-                        && !super::outages::is_listed_error(config, error),
+                    warns: declared.has_success(&name) && !declared.has_used_up_data(&name),
                     ..Suspect::new(topic, failure, summary)
                 });
             }

@@ -14,6 +14,7 @@ use squall::engine::stream::StreamKind;
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 /// An idempotent call is not retried once this many of its attempts may have taken effect.
 pub(super) const MAX_ATTEMPTS: u32 = 3;
@@ -328,6 +329,26 @@ impl DeclaredWorkload {
             let is_rejected = (400..500).contains(&call.status) || self.is_rejected_2xx(call);
             call.result.is_none() && !is_rejected
         })
+    }
+
+    /// Returns true if a derived write got the 5xx that it lists for data that is used up.
+    fn has_listed_error(&self, record: &Record) -> bool {
+        let write = &self.declarations[&record.call.name];
+        write.derived && record.status >= 500 && write.fails.contains(&record.status)
+    }
+
+    /// Returns true if the latest call of an operation [has such a 5xx](Self::has_listed_error).
+    pub(crate) fn has_used_up_data(&self, name: &str) -> bool {
+        let journal = self.journal.borrow();
+        let latest = journal.records.iter().rfind(|record| record.call.name == name);
+        latest.is_some_and(|record| self.has_listed_error(record))
+    }
+
+    /// Returns the status and the period of each call [with such a 5xx](Self::has_listed_error).
+    pub(crate) fn list_listed_errors(&self) -> Vec<(u16, RangeInclusive<Time>)> {
+        let journal = self.journal.borrow();
+        let failed = journal.records.iter().filter(|record| self.has_listed_error(record));
+        failed.filter_map(|record| Some((record.status, record.start..=record.end?))).collect()
     }
 
     pub(crate) fn is_rejected_2xx(&self, record: &Record) -> bool {
