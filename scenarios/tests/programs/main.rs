@@ -179,8 +179,12 @@ fn outage_trials() -> impl IntoIterator<Item = Trial> {
         outages::worker_that_does_not_subscribe_again_is_stuck_until_it_is_fixed,
         outages::late_recovery_warns_and_an_exit_advises_a_restart_policy,
         outages::outages_without_operations_send_the_declared_requests,
+        outages::later_pass_moves_a_dependency_and_erases_its_data,
+        outages::probe_that_stops_working_without_the_outage_has_an_unknown_recovery,
         outages::seed_ends_with_concurrent_writes_that_must_settle,
         outages::members_must_agree_but_may_be_stale_or_lose_their_memory,
+        outages::leader_may_change_but_some_member_must_accept_writes,
+        outages::race_uses_two_members,
     ]
 }
 

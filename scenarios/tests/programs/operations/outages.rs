@@ -3,6 +3,7 @@
 use super::Project;
 use super::test_command::{read_json, read_result};
 use serde_json::{Value, json};
+use squall::prelude::Span;
 use std::fs;
 use std::process::Command;
 
@@ -13,7 +14,7 @@ const COMMON: &str = "format = 1
     ";
 const ORDERS: &str = "cluster.nodes = { api = 1, broker = 1, worker = 1 }
     config.programs.broker = { PROGRAM 'broker'], ready.port = 80 }
-    config.programs.api = { PROGRAM 'api'], ready.port = 80 }
+    config.programs.api = { PROGRAM 'api'], ready.port = 80, after = ['broker'] }
     config.programs.worker = { PROGRAM 'worker'], ready.prints = 'ready', after = ['broker'] }
     ";
 const NOTES: &str = "cluster.nodes = { api = 1, other = 1 }
@@ -28,6 +29,7 @@ const OPERATIONS: &str = "config.client = 'http'
     config.operations.add = { http = 'POST /items' }
     config.operations.get = { http = 'GET /items/{id}', args.id.result = 'add/id', absent = [404] }
     ";
+const REQUESTS: &str = "checks.requests = ['POST api/items']";
 /// The orders are in memory, so faults at their steps would add findings.
 const VOLATILE: &str = "--set config.operations.add.read_back=''";
 const RESTART: &str =
@@ -43,9 +45,12 @@ fn project(name: &str, bug: &str, parts: &[&str]) -> Project {
     project
 }
 
-/// Repeats a test until the outages of its first pass have ended and are confirmed. Returns the
-/// failures and then the warnings.
-fn run_outages(project: &Project, arguments: &str) -> [Vec<Value>; 2] {
+/// Repeats a test until its `summary.json` is final. Returns the failures and then the warnings.
+fn run_until(
+    project: &Project,
+    arguments: &str,
+    is_final: &dyn Fn(&Value) -> bool,
+) -> [Vec<Value>; 2] {
     for seconds in [4, 8, 16, 32, 64, 128] {
         let arguments = format!("test it.toml --jobs 1 --for {seconds}s {arguments}");
         let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
@@ -56,16 +61,24 @@ fn run_outages(project: &Project, arguments: &str) -> [Vec<Value>; 2] {
             .expect("starts");
         assert!(matches!(ran.status.code(), Some(0 | 1 | 4)), "{ran:?}");
         let summary = read_json(project, "squall-out/summary.json");
-        let (test, groups) = (&summary["test"], &summary["groups"]);
-        let outages = &test["coverage"]["first_pass"]["outages"];
-        if outages["done"] != 0
-            && outages["done"] == outages["planned"]
-            && test["unconfirmed"] == json!([])
-        {
-            return [groups, &test["warnings"]].map(|all| all.as_array().expect("a list").clone());
+        if is_final(&summary) {
+            let findings = [&summary["groups"], &summary["test"]["warnings"]];
+            return findings.map(|all| all.as_array().expect("a list").clone());
         }
     }
-    panic!("the outages never end: {}", read_result(project, "squall-out"));
+    panic!("the experiments never end: {}", read_result(project, "squall-out"));
+}
+
+/// Returns true if the outages of a pass have ended, and are confirmed.
+fn has_ended_outages(summary: &Value, pass: &str) -> bool {
+    let outages = &summary["test"]["coverage"][pass]["outages"];
+    outages["done"] != 0
+        && outages["done"] == outages["planned"]
+        && summary["test"]["unconfirmed"] == json!([])
+}
+
+fn run_outages(project: &Project, arguments: &str) -> [Vec<Value>; 2] {
+    run_until(project, arguments, &|summary| has_ended_outages(summary, "first_pass"))
 }
 
 /// Returns the repro of the finding that has a signature and all `texts`.
@@ -78,6 +91,10 @@ fn find(findings: &[Value], signature: &str, texts: &[&str]) -> String {
     });
     let stem = found.and_then(|finding| finding["stem"].as_str());
     format!("squall-out/{}.json", stem.unwrap_or_else(|| panic!("no {signature} in {findings:#?}")))
+}
+
+fn read_impact(project: &Project) -> Value {
+    read_result(project, "squall-out")["coverage"]["dependencies"]["broker"]["outage"].clone()
 }
 
 /// Which other experiments have run depends on the machine, so their failures do not count.
@@ -119,10 +136,13 @@ pub(crate) fn worker_that_does_not_subscribe_again_is_stuck_until_it_is_fixed() 
 }
 
 pub(crate) fn late_recovery_warns_and_an_exit_advises_a_restart_policy() {
-    let [failures, warnings] =
-        run_outages(&project("outage", "slow", &[ORDERS, OPERATIONS]), VOLATILE);
+    let slow = project("outage", "slow", &[ORDERS, OPERATIONS]);
+    let [failures, warnings] = run_outages(&slow, VOLATILE);
     assert_outages_pass(&failures);
     find(&warnings, "workload/slow-recovery", &["`broker` was down", "That ends within"]);
+    let recovery = &read_impact(&slow)["recovered_within"];
+    let time: Span = serde_json::from_value(recovery.clone()).expect("a time");
+    assert!(time > Span::secs(360), "the worker sleeps for 400 s, but works after {time}");
     let [failures, _] = run_outages(&project("outage", "exits", &[ORDERS, OPERATIONS]), VOLATILE);
     find(&failures, "runs/ended", &["restart: on-failure", "`broker` was down"]);
     let spared = project("spared", "exits", &[ORDERS, OPERATIONS, "budget.spare = ['broker']"]);
@@ -131,9 +151,28 @@ pub(crate) fn late_recovery_warns_and_an_exit_advises_a_restart_policy() {
 }
 
 pub(crate) fn outages_without_operations_send_the_declared_requests() {
-    let project = project("requests", "pool", &[ORDERS, "checks.requests = ['POST api/items']"]);
+    let project = project("requests", "pool", &[ORDERS, REQUESTS]);
     let [failures, _] = run_outages(&project, "");
     find(&failures, "workload/still-fails", &["`POST /items` got status 503"]);
+}
+
+pub(crate) fn later_pass_moves_a_dependency_and_erases_its_data() {
+    let project = project("later", "set-up-once", &[ORDERS, REQUESTS]);
+    let [failures, warnings] =
+        run_until(&project, "", &|summary| has_ended_outages(summary, "later_passes"));
+    find(&failures, "workload/still-fails", &["`broker` restarted with a new address", "503"]);
+    find(&warnings, "workload/empty-dependency", &["`broker` restarted without its data", "503"]);
+    assert_outages_pass(&failures);
+    assert!(!json!(failures).to_string().contains("without its data"), "{failures:#?}");
+}
+
+pub(crate) fn probe_that_stops_working_without_the_outage_has_an_unknown_recovery() {
+    let project = project("outage", "closes", &[ORDERS, REQUESTS]);
+    let [failures, _] = run_outages(&project, "--set config.compare.outage=150s");
+    assert!(!json!(failures).to_string().contains("for 150s"), "{failures:#?}");
+    let impact = read_impact(&project);
+    assert_eq!(impact["unchecked"], json!(["POST api/items"]), "{impact}");
+    assert!(impact["recovered_within"].is_string(), "{impact}");
 }
 
 pub(crate) fn seed_ends_with_concurrent_writes_that_must_settle() {
@@ -155,4 +194,22 @@ pub(crate) fn members_must_agree_but_may_be_stale_or_lose_their_memory() {
     assert!(notes.contains("`api+other` is a cluster: all members show a write in get"), "{notes}");
     let [failures, _] = run_outages(&project("cluster", "no-repair", &[NOTES, OPERATIONS]), "");
     find(&failures, "workload/replicas-differ", &["status 404", "on other1", "still so 20m later"]);
+}
+
+pub(crate) fn leader_may_change_but_some_member_must_accept_writes() {
+    let [failures, _] = run_outages(&project("cluster", "one-leader", &[NOTES, OPERATIONS]), "");
+    assert_outages_pass(&failures);
+    let [failures, _] = run_outages(&project("cluster", "no-successor", &[NOTES, OPERATIONS]), "");
+    find(&failures, "workload/still-fails", &["0 of 2 members accept it, against 1"]);
+}
+
+pub(crate) fn race_uses_two_members() {
+    let claim =
+        "config.operations.claim = { http = 'PATCH /items/{id}', args.id.result = 'add/id' }";
+    let project = project("claims", "none", &[NOTES, OPERATIONS, claim]);
+    let has_race = |summary: &Value| summary["groups"].to_string().contains("no-serial-order");
+    let [failures, _] = run_until(&project, "--only claim --only get", &has_race);
+    let repro = find(&failures, "workload/no-serial-order", &["status 200 and status 200"]);
+    let requests = &read_json(&project, &repro)["plan"]["config"]["experiment"]["requests"];
+    assert!(requests.to_string().contains(r#""node":"other1""#), "{requests}");
 }

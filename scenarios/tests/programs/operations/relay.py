@@ -8,26 +8,30 @@ import os
 import socket
 import sys
 import time
-from _thread import start_new_thread
+from _thread import allocate_lock, start_new_thread
 from collections.abc import Callable
 from contextlib import suppress
 
 BUG = os.environ.get("BUG", "")
 PEERS = sys.argv[2:]
+START = time.monotonic()
+LEADER_BUGS = ("one-leader", "no-successor")
 Response = tuple[int, object]
 orders: dict[str, str] = {}
 subscribers: list[socket.socket] = []
 pool: list[socket.socket] = []
+addresses: dict[str, str] = {}
+claiming = allocate_lock()
 
 
 def connect(host: str) -> socket.socket:
-    return socket.create_connection((host, 80), timeout=1)
+    return socket.create_connection((addresses.get(host, host), 80), timeout=1)
 
 
 def call(connection: socket.socket, line: str) -> bytes:
     connection.sendall(f"{line} HTTP/1.1\r\n\r\n".encode())
     response = connection.recv(1 << 16)
-    if not response:
+    if not response.startswith(b"HTTP/1.1 2"):
         raise ConnectionResetError
     return response.partition(b"\r\n\r\n")[2]
 
@@ -54,6 +58,8 @@ def api(method: str, order: str, _: socket.socket) -> Response:
     if method == "PUT":
         orders[order] = "done"
         return 200, {}
+    if BUG == "closes" and time.monotonic() > START + 200:
+        return 503, {}
     order = f"0{os.urandom(4).hex()}"
     orders[order] = "pending"
     publish(order)
@@ -66,6 +72,10 @@ def broker(method: str, order: str, connection: socket.socket) -> Response:
             return 404, {}
         subscribers[:] = [connection]
         return 200, {}
+    if method == "PUT":
+        os.makedirs("topic", exist_ok=True)
+    elif BUG == "set-up-once" and not os.path.exists("topic"):
+        return 404, {}
     for subscriber in subscribers:
         with suppress(OSError):
             subscriber.sendall(f"{order}\n".encode())
@@ -99,12 +109,43 @@ def spread(note: str, peer: str) -> None:
         call_once(peer, f"PUT /notes/{note}")
 
 
+def claim(note: str) -> Response:
+    """Excludes a second claim only if that goes to the same member."""
+    with claiming:
+        if os.path.exists(f"notes/{note}-claimed"):
+            return 409, {}
+        call_once(PEERS[0], f"PUT /notes/{note}-claimed")
+        store(f"{note}-claimed")
+    return 200, {}
+
+
+def choose_leader(is_restart: bool) -> None:
+    """The first member leads. A member that restarts hands over to its peer, if that is up."""
+    with suppress(FileNotFoundError):
+        os.rmdir("leader")
+    if is_restart:
+        with suppress(OSError):
+            if BUG != "no-successor":
+                call_once(PEERS[0], "LEAD /")
+            return
+    if is_restart or PEERS == ["other"]:
+        os.mkdir("leader")
+
+
 def member(method: str, note: str, _: socket.socket) -> Response:
     notes = os.listdir("notes")
+    if method == "PATCH":
+        return claim(note)
+    if method == "LEAD":
+        os.makedirs("leader", exist_ok=True)
+        return 200, {}
+    if method == "POST" and BUG in LEADER_BUGS and not os.path.exists("leader"):
+        return 503, {}
     if method == "OPTIONS":
         return 200, notes
     if method == "GET":
-        return (200, {"id": note, "member": socket.gethostname()}) if note in notes else (404, {})
+        fields = {"id": note, "member": socket.gethostname(), "claimed": f"{note}-claimed" in notes}
+        return (200, fields) if note in notes else (404, {})
     if method == "POST":
         note = f"0{os.urandom(4).hex()}"
         for peer in PEERS:
@@ -140,7 +181,11 @@ def serve(connection: socket.socket, handle: Callable[[str, str, socket.socket],
 
 if sys.argv[1] == "worker":
     work()
+if sys.argv[1] == "api" and BUG == "set-up-once":
+    addresses["broker"] = socket.gethostbyname("broker")
+    call_once("broker", "PUT /topic")
 if sys.argv[1] == "member":
+    choose_leader(is_restart=os.path.exists("notes"))
     if BUG == "volatile" and os.path.exists("notes"):
         os.rename("notes", os.urandom(4).hex())
     os.makedirs("notes", exist_ok=True)

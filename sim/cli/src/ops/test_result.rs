@@ -106,6 +106,10 @@ pub(crate) fn describe_impact(dependency: &Dependency) -> Vec<String> {
         Some(time) => format!("working {time} after its return"),
         None => "not working after its return".to_string(),
     });
+    if !impact.unchecked.is_empty() {
+        let operations = Vec::from_iter(impact.unchecked.iter().cloned()).join(", ");
+        parts.push(format!("unknown for {operations}, which also stopped working without it"));
+    }
     parts
 }
 

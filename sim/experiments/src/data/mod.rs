@@ -25,8 +25,8 @@ pub(crate) use discovery::{Discovery, Place, ScreenedPair, Survey, Suspect, Tran
 pub use experiment::{CLIENTS, Experiment};
 pub(crate) use experiment::{Group, Identity, Request, identify, name_operations};
 pub(crate) use new_work::{
-    Acceptance, Content, Evidence, Expectation, Facts, Harm, Probe, ReadKey, ServiceCall, Symptom,
-    Symptoms, WorkReport,
+    Acceptance, Content, Evidence, Expectation, Facts, Harm, Probe, ReadKey, RoundResult,
+    ServiceCall, Symptom, Symptoms, WorkReport,
 };
 pub use new_work::{Link, WorkProfile};
 pub(crate) use operations::{

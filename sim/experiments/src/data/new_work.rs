@@ -1,7 +1,7 @@
 //! How new requests settle without faults, and how they have failed to after one.
 
 use super::{Delay, Group, Impact, Member, Topology};
-use squall_engine::ids::EventId;
+use squall_engine::ids::{EventId, Time};
 use squall_engine::units::Span;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -176,6 +176,13 @@ pub(crate) struct Evidence {
 
 pub(crate) type Symptoms = BTreeMap<Symptom, Evidence>;
 
+/// When a round has ended, and the fields in which it had a violation.
+#[derive(Clone, Debug)]
+pub(crate) struct RoundResult {
+    pub(crate) end: Time,
+    pub(crate) violations: BTreeSet<String>,
+}
+
 /// The result of the rounds that follow a fault.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WorkReport {
@@ -184,6 +191,9 @@ pub(crate) struct WorkReport {
     /// In a confirmation, how long each violation has lasted.
     pub(crate) delays: BTreeMap<Symptom, Delay>,
     pub(crate) impact: Impact,
+    /// When an outage has ended, and the rounds since then. The last one is the check's result.
+    pub(crate) returned_at: Time,
+    pub(crate) rounds: Vec<RoundResult>,
     /// The open connections by client and server, before an outage and after the last round.
     pub(crate) earlier_links: Vec<(String, String)>,
     pub(crate) open_links: Vec<(String, String)>,

@@ -122,8 +122,11 @@ pub struct Impact {
     pub hung: BTreeSet<String>,
     /// The writes that were accepted, but did not settle.
     pub unsettled: BTreeSet<String>,
-    /// How long after the return all probes worked again, if they did.
+    /// How long after the return the probes worked again, if they did.
     pub recovered_within: Option<Span>,
+    /// The probes that stop working without the outage too, and so say nothing about a recovery.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unchecked: BTreeSet<String>,
 }
 
 /// A service that others call.

@@ -65,6 +65,15 @@ pub(crate) enum Confirmation<'a> {
     Waived(Waiver),
 }
 
+/// What the control and the confirmation have shown about the symptoms of a run.
+#[derive(Default)]
+pub(crate) struct Decision {
+    /// The symptoms that the run without faults has too.
+    pub(crate) explained: Symptoms,
+    /// How long each other violation has lasted.
+    pub(crate) delays: Vec<Delay>,
+}
+
 struct Finding<'a> {
     reason: Reason,
     symptom: &'a Symptom,
@@ -102,36 +111,44 @@ impl Case<'_> {
         Ok(findings)
     }
 
-    /// Fails the verdict if the control lacks a symptom. Returns true if that is unconfirmed.
-    pub(crate) fn decide(mut self, verdict: &mut Verdict) -> Result<bool, PlanError> {
-        if self.symptoms.is_empty() {
-            return Ok(false);
-        }
-        let control = (self.control)()?;
-        let Some(usual) = control.as_ref().and_then(|trial| trial.work.as_ref()) else {
-            verdict.undecided =
-                Some("new work differs, but a program failed in the run without faults".into());
-            return Ok(false);
-        };
-        for (Symptom { harm, field }, Evidence { text, .. }) in &usual.symptoms {
-            let count = self.symptoms.len();
-            self.symptoms.retain(|symptom, _| {
+    /// Removes and returns the symptoms in the fields that have one without faults too.
+    fn take_explained(&mut self, usual: &Symptoms, verdict: &mut Verdict) -> Symptoms {
+        let mut explained = Symptoms::new();
+        for (Symptom { harm, field }, Evidence { text, .. }) in usual {
+            let count = explained.len();
+            explained.extend(self.symptoms.extract_if(.., |symptom, _| {
                 let is_explained = match harm {
                     Harm::Conflicts => false,
                     Harm::StaleRead => symptom.harm == Harm::StaleRead,
                     _ => true,
                 };
-                symptom.field != *field || !is_explained
-            });
-            if self.symptoms.len() < count {
+                symptom.field == *field && is_explained
+            }));
+            if explained.len() > count {
                 verdict.comparison.notes.push(format!(
                     "`{field}` changes over time, so its recovery is not checked: {text}"
                 ));
             }
         }
+        explained
+    }
+
+    /// Fails the verdict if the control lacks a symptom.
+    pub(crate) fn decide(mut self, verdict: &mut Verdict) -> Result<Decision, PlanError> {
+        if self.symptoms.is_empty() {
+            return Ok(Decision::default());
+        }
+        let control = (self.control)()?;
+        let Some(usual) = control.as_ref().and_then(|trial| trial.work.as_ref()) else {
+            verdict.undecided =
+                Some("new work differs, but a program failed in the run without faults".into());
+            return Ok(Decision { delays: vec![Delay::Unknown], ..Decision::default() });
+        };
+        let explained = self.take_explained(&usual.symptoms, verdict);
         let findings = self.classify()?;
+        let delays = findings.iter().filter_map(|finding| finding.delay).collect();
         let Some(Finding { reason, symptom, evidence, delay }) = findings.first() else {
-            return Ok(false);
+            return Ok(Decision { explained, delays });
         };
         let mut sentences =
             vec![self.fault.clone(), format!("{}: {}.", symptom.harm.title(), evidence.text)];
@@ -159,7 +176,7 @@ impl Case<'_> {
         if let Some(recorded) = &mut verdict.result.failure {
             recorded.probed = Some(symptom.field.clone());
         }
-        Ok(matches!(delay, Some(Delay::Deferred)))
+        Ok(Decision { explained, delays })
     }
 }
 
@@ -183,7 +200,7 @@ pub(crate) fn judge_experiment(
     trial: &Trial,
     context: Context,
     verdict: &mut Verdict,
-) -> Result<(), PlanError> {
+) -> Result<Decision, PlanError> {
     let Context { experiment, control, fault, remarks, waiver } = context;
     let extended = Experiment { extension: Some(Extension::Work), ..experiment };
     let confirm = || judge.run_control(&extended);
@@ -202,10 +219,11 @@ pub(crate) fn judge_experiment(
             rank_warning(judge.denies(code) || is_recorded, judge.allows(code))
         },
     };
-    if case.decide(verdict)? {
+    let decision = case.decide(verdict)?;
+    if decision.delays.iter().any(|delay| matches!(delay, Delay::Deferred)) {
         judge.has_deferred.set(true);
     }
-    Ok(())
+    Ok(decision)
 }
 
 /// Judges the rounds at the end of a seed. `control` runs the seed without its faults, and

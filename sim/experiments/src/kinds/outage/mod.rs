@@ -2,6 +2,7 @@
 //! work must settle afterwards.
 
 mod faults;
+mod impact;
 pub(crate) mod listing;
 mod tracking;
 
@@ -10,8 +11,8 @@ use super::new_work::rounds::COPIES;
 use super::new_work::rules::{self, Context};
 use crate::compare::judge::Judge;
 use crate::data::{
-    Discovery, Disturbance, Experiment, Harm, Impact, Outage, Schedule, Symptoms, Trial, Verdict,
-    WorkProfile, WorkReport,
+    Discovery, Disturbance, Experiment, Impact, Outage, RoundResult, Schedule, Symptoms, Trial,
+    Verdict, WorkProfile, WorkReport,
 };
 use crate::run::caller::{PAUSE, SESSION};
 use crate::run::script::Script;
@@ -25,48 +26,32 @@ use tracking::{Moment, Tracker};
 const INTERVAL: Span = Span::secs(30);
 pub(crate) const NO_PROFILE: &str = "no operation kept working in concurrent rounds without faults";
 
-impl Impact {
-    fn add(&mut self, symptoms: &Symptoms) {
-        for (symptom, evidence) in symptoms {
-            let operations = match symptom.harm {
-                Harm::Fails if evidence.is_unanswered => &mut self.hung,
-                Harm::Fails | Harm::Rejected => &mut self.failed,
-                Harm::MissingCall => continue,
-                _ => &mut self.unsettled,
-            };
-            operations.insert(evidence.operation.clone());
-        }
-    }
-}
-
-/// Sends rounds of single requests until `end`. Returns the time from which they all had no
-/// violation.
+/// Sends rounds of single requests until `end`.
 fn write_lightly(
     script: &mut Script<'_, '_>,
     profile: &WorkProfile,
     end: Time,
     mut pause: Span,
-) -> Option<Time> {
-    let (mut working_since, mut duration) = (None, Span::ZERO);
+) -> Vec<RoundResult> {
+    let (mut results, mut duration) = (Vec::new(), Span::ZERO);
     // A round whose requests hang must not outlast an outage, or its recovery would seem slower.
     while script.caller.system.now() + pause + duration < end && script.caller.system.can_continue()
     {
         script.caller.wait(pause);
         let start = script.caller.system.now();
         let symptoms = profile.run_round(script, 1);
-        let now = script.caller.system.now();
-        duration = now.since(start);
-        if symptoms.keys().any(|symptom| symptom.harm.is_violation()) {
-            working_since = None;
+        let result = RoundResult::new(script.caller.system.now(), &symptoms);
+        duration = result.end.since(start);
+        if result.violations.is_empty() {
+            pause = INTERVAL;
+        } else {
             pause = INTERVAL.min(pause + pause);
             script.caller.system.log_out(SESSION);
-        } else {
-            working_since.get_or_insert(now);
-            pause = INTERVAL;
         }
+        results.push(result);
     }
     script.caller.wait_until(end);
-    working_since
+    results
 }
 
 impl Outage {
@@ -170,19 +155,15 @@ impl Standalone for Outage {
         script.caller.retries = 0;
         // Harm can begin late, and TCP's back-off can last as long as the outage has.
         let deadline = script.caller.system.now() + self.length.max(script.recovers_within);
-        let working_since = write_lightly(script, &profile, deadline, PAUSE);
+        let mut rounds = write_lightly(script, &profile, deadline, PAUSE);
         let mut report = profile.check(script, Span::ZERO, &|script| {
             let mut symptoms = profile.run_round(script, COPIES);
             tracker.compare(script, &mut symptoms);
             symptoms
         });
-        if !report.symptoms.keys().any(|symptom| symptom.harm.is_violation()) {
-            let time = working_since.unwrap_or(script.caller.system.now()).since(end);
-            impact.recovered_within =
-                Some(Span::secs(time.as_nanos().div_ceil(Span::secs(1).as_nanos())));
-        }
+        rounds.push(RoundResult::new(script.caller.system.now(), &report.symptoms));
         report.symptoms.extend(stale);
-        trial.work = Some(WorkReport { impact, earlier_links, ..report });
+        trial.work = Some(WorkReport { impact, earlier_links, returned_at: end, rounds, ..report });
         Ok(())
     }
 
@@ -203,10 +184,10 @@ impl Standalone for Outage {
             remarks: self.describe_links(profile, report),
             waiver: judge.experiment.waiver(),
         };
-        rules::judge_experiment(judge, trial, context, verdict)?;
+        let decision = rules::judge_experiment(judge, trial, context, verdict)?;
         let symptom = verdict.failure.as_ref().map(|failure| failure.cause.clone());
         verdict.result.discovery =
-            Some(Discovery::Outage { impact: report.impact.clone(), symptom });
+            Some(Discovery::Outage { impact: report.to_impact(&decision), symptom });
         Ok(())
     }
 }
