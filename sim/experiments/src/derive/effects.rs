@@ -4,6 +4,7 @@
 use super::calls::{DataSet, TrialCaller};
 use super::names::{has_verb, is_procedure, suggests_creation, suggests_deletion, suggests_read};
 use super::producers::is_timestamp;
+use super::progress::Task;
 use super::trial::ApiTrial;
 use super::vocabulary::WRITE_VERBS;
 use crate::data::Reply;
@@ -27,6 +28,17 @@ const CULPRITS_MAX: usize = 3;
 struct Observation {
     status: u16,
     body: Value,
+}
+
+/// A request whose effect is watched, with the responses to its reads before it.
+struct EffectWatch<'a> {
+    /// The position of the request in its group.
+    index: usize,
+    request: &'a Declaration,
+    data: DataSet,
+    reads: Vec<&'a Declaration>,
+    firsts: Vec<Reply>,
+    before: Vec<Observation>,
 }
 
 fn without_timestamps(value: &Value) -> Value {
@@ -71,14 +83,24 @@ pub(super) fn may_be_read(endpoint: &Endpoint, request: &Declaration) -> bool {
 }
 
 impl ApiTrial<'_> {
+    fn is_reader(&self, name: &str) -> bool {
+        self.progress.working.values().any(|write| write.read_back.as_deref() == Some(name))
+    }
+
+    fn is_unclassified(&self, endpoint: &Endpoint) -> bool {
+        self.progress.working.get(&endpoint.name).is_some_and(|request| {
+            request.writes.is_none()
+                && may_be_read(endpoint, request)
+                && (request.fails.is_empty() || self.is_reader(&endpoint.name))
+        })
+    }
+
     /// Marks an operation as a read if some write changes its response, and it changes none.
     pub(super) fn classify(&mut self, caller: &mut TrialCaller<'_>, endpoint: &Endpoint) {
-        let (name, working) = (&endpoint.name, &self.progress.working);
-        let Some(request) = working.get(name).filter(|own| own.writes.is_none()) else { return };
-        let is_reader = working.values().any(|own| own.read_back.as_ref() == Some(name));
-        if !may_be_read(endpoint, request) || !request.fails.is_empty() && !is_reader {
+        if !self.is_unclassified(endpoint) {
             return;
         }
+        let (name, is_reader) = (&endpoint.name, self.is_reader(&endpoint.name));
         let is_read = self.shows_writes(caller, name, is_reader) && !self.has_effect(caller, name);
         for (own, operation) in self.progress.working.iter_mut().filter(|(_, own)| own.derived) {
             if is_read && own == name {
@@ -137,7 +159,31 @@ impl ApiTrial<'_> {
         false
     }
 
-    fn has_effect(&self, caller: &mut TrialCaller<'_>, name: &str) -> bool {
+    /// Returns true if an operation changes a read. Busy programs make the waits for that costly, so
+    /// the likely reads that are yet to be classified share them.
+    fn has_effect(&mut self, caller: &mut TrialCaller<'_>, name: &str) -> bool {
+        if !self.effects.contains_key(name) {
+            let waiting = self.progress.tasks.iter().filter_map(|task| match task {
+                Task::Classify(other) => self.find_endpoint(other),
+                _ => None,
+            });
+            let others =
+                waiting.filter(|other| suggests_read(other) && self.is_unclassified(other));
+            let names = [name].into_iter().chain(others.map(|other| other.name.as_str()));
+            let group = Vec::from_iter(names.map(|name| (name, caller.new_data_set())));
+            let results = group.iter().zip(self.watch_effects(caller, &group));
+            let effects = Vec::from_iter(
+                results.map(|((name, _), (_, has_changed))| (name.to_string(), has_changed)),
+            );
+            if let [(_, has_changed)] = effects[..] {
+                return has_changed;
+            }
+            self.effects.extend(effects);
+        }
+        if !self.effects[name] {
+            return false;
+        }
+        // Another request of the group may have caused the change.
         let data = caller.new_data_set();
         let (_, has_changed) = self.watch_effect(caller, name, data);
         has_changed
@@ -150,27 +196,62 @@ impl ApiTrial<'_> {
         name: &str,
         data: DataSet,
     ) -> (Reply, bool) {
+        self.watch_effects(caller, &[(name, data)]).remove(0)
+    }
+
+    /// Returns the reads that may show an operation's effect, those of its data first.
+    fn list_observers(&self, name: &str) -> Vec<&Declaration> {
         let working = &self.progress.working;
-        let (request, setup) = (&working[name], self.list_setup(&working[name]));
-        let producers =
-            self.progress.producers.iter().filter(|own| own.is_read && own.name != name);
-        let mut reads = Vec::from_iter(producers.filter_map(|own| working.get(&own.name)));
+        let setup = self.list_setup(&working[name]);
+        let producers = self.progress.producers.iter();
+        let others = producers.filter(|producer| producer.is_read && producer.name != name);
+        let mut reads = Vec::from_iter(others.filter_map(|producer| working.get(&producer.name)));
         reads.sort_by_key(|read| {
-            !read.sources().any(|source| setup.iter().any(|own| own == source))
+            !read.sources().any(|source| setup.iter().any(|step| step == source))
         });
         reads.truncate(READS_MAX);
-        if let Err(problem) = self.set_up(caller, request, data) {
-            return (Reply::unsent(problem), true);
+        reads
+    }
+
+    /// Like [`ApiTrial::watch_effect`], for several requests that each have their own data.
+    fn watch_effects(
+        &self,
+        caller: &mut TrialCaller<'_>,
+        group: &[(&str, DataSet)],
+    ) -> Vec<(Reply, bool)> {
+        let (mut results, mut watches) = (Vec::new(), Vec::new());
+        for (index, &(name, data)) in group.iter().enumerate() {
+            let (request, reads) = (&self.progress.working[name], self.list_observers(name));
+            let problem = self.set_up(caller, request, data).err();
+            if problem.is_none() {
+                self.set_up_reads(caller, &reads, data);
+                let (firsts, before) = Default::default();
+                watches.push(EffectWatch { index, request, data, reads, firsts, before });
+            }
+            results.push((Reply::unsent(problem.unwrap_or_default()), true));
         }
-        let firsts = self.read_all(caller, &reads, data);
+        if watches.is_empty() {
+            return results;
+        }
         caller.wait(DEFAULT_WAIT);
-        let before = repeat_all(caller, &reads, &firsts);
-        let reply = self.call_on(caller, request, data);
+        for EffectWatch { data, reads, firsts, .. } in &mut watches {
+            *firsts = reads.iter().map(|read| self.call_on(caller, read, *data)).collect();
+        }
         caller.wait(DEFAULT_WAIT);
-        let after = repeat_all(caller, &reads, &firsts);
-        let has_changed =
-            |index: usize| is_effect(&observe(&firsts[index]), &before[index], &after[index]);
-        (reply, (0..reads.len()).any(has_changed))
+        for watch in &mut watches {
+            watch.before = repeat_all(caller, &watch.reads, &watch.firsts);
+        }
+        for watch in &watches {
+            results[watch.index] = (self.call_on(caller, watch.request, watch.data), false);
+        }
+        caller.wait(DEFAULT_WAIT);
+        for EffectWatch { index, reads, firsts, before, .. } in &watches {
+            let after = repeat_all(caller, reads, firsts);
+            let (_, has_changed) = &mut results[*index];
+            *has_changed = (0..reads.len())
+                .any(|read| is_effect(&observe(&firsts[read]), &before[read], &after[read]));
+        }
+        results
     }
 
     /// Creates the data of all reads, and then sends each.
@@ -184,11 +265,15 @@ impl ApiTrial<'_> {
         reads.iter().map(|read| self.call_on(caller, read, data)).collect()
     }
 
-    fn set_up_all(&self, caller: &mut TrialCaller<'_>, reads: &[&Declaration], data: DataSet) {
+    fn set_up_reads(&self, caller: &mut TrialCaller<'_>, reads: &[&Declaration], data: DataSet) {
         for read in reads {
             // A read whose setup has failed is not sent, and so never changes.
             _ = self.set_up(caller, read, data);
         }
+    }
+
+    fn set_up_all(&self, caller: &mut TrialCaller<'_>, reads: &[&Declaration], data: DataSet) {
+        self.set_up_reads(caller, reads, data);
         caller.wait(DEFAULT_WAIT);
     }
 

@@ -266,6 +266,11 @@ impl ApiTrial<'_> {
                     && candidate.rejects(&sample.reply)
                     && !sample.is_resource()
         };
+        let is_sent =
+            |sample: &Sample| !sample.is_read && sample.request.args.contains_key(&candidate.field);
+        if may_be_state && samples.iter().any(is_sent) {
+            return false;
+        }
         if !samples.iter().any(has_evidence) || self.differs_by_resource(caller, candidate, samples)
         {
             return false;
@@ -313,9 +318,6 @@ impl ApiTrial<'_> {
         let may_be_state = candidate.may_be_state(samples);
         let mut pending: Vec<(&Sample, DataSet)> = Vec::new();
         for write in samples.iter().filter(|sample| !sample.is_read) {
-            if may_be_state && write.request.args.contains_key(&candidate.field) {
-                return false;
-            }
             let data = caller.new_data_set();
             self.call_on(caller, &write.request, data);
             self.renew_unchecked_session(caller);

@@ -13,7 +13,7 @@ use serde_json::Value;
 use squall_config::api::{Endpoint, Place, Source, to_unused};
 use squall_config::programs::Config;
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::path::Path;
 
@@ -66,6 +66,8 @@ pub struct ApiTrial<'a> {
     /// The operations whose resources have been usable at once.
     pub(super) prompt_sources: RefCell<BTreeSet<String>>,
     pub(super) consumption: RefCell<Consumption>,
+    /// For the operations that were watched in a group, whether one of their reads has changed.
+    pub(super) effects: BTreeMap<String, bool>,
 }
 
 /// Returns a copy of an update that requires its optional `If-Match`. Two requests with one `ETag`
@@ -101,6 +103,7 @@ impl<'a> ApiTrial<'a> {
             awaited_in_vain: RefCell::default(),
             prompt_sources: RefCell::default(),
             consumption: RefCell::default(),
+            effects: BTreeMap::new(),
         }
     }
 
@@ -172,6 +175,7 @@ impl<'a> ApiTrial<'a> {
         self.shared_data = None;
         self.watched = None;
         self.consumption.take();
+        self.effects.clear();
         for entry in &self.config.api {
             let (endpoints, notes) = (&mut self.endpoints, &mut self.server_notes);
             servers::load(
