@@ -26,9 +26,9 @@ pub use compare::masks::Masks;
 pub use compare::recorded_failure::record_failure;
 pub use data::labels::label_operation;
 pub use data::{
-    CLIENTS, Call, CallRecord, Class, Dependency, Experiment, ExperimentResult, Failure, FileUse,
-    FindingKey, GoServer, Impact, Link, Member, NO_SESSION, Panic, Point, Reason, Reply, Row, Step,
-    Table, Tables, Trial, TrialCrash, Verdict, WorkProfile, is_read, is_write, traffic,
+    CLIENTS, Call, CallRecord, Class, Delivery, Dependency, Experiment, ExperimentResult, Failure,
+    FileUse, FindingKey, GoServer, Impact, Link, Member, NO_SESSION, Panic, Point, Reason, Reply,
+    Row, Step, Table, Tables, Trial, TrialCrash, Verdict, WorkProfile, is_read, is_write, traffic,
 };
 pub use kinds::crash::{describe_requests, plan_crash, without_disturbance};
 pub use kinds::deciding::judge;

@@ -229,7 +229,8 @@ impl Recipe {
         let (experiment, config) = (Experiment::of_plan(plan)?, Config::of_plan(plan)?);
         let is_known = |name: &String| config.operations.contains_key(name);
         let groups = experiment.list_groups();
-        if !groups.iter().flat_map(Group::operations).chain(&experiment.reads).all(is_known) {
+        let reads = experiment.reads.iter().chain(&experiment.warming);
+        if !groups.iter().flat_map(Group::operations).chain(reads).all(is_known) {
             return None;
         }
         let sending = match &experiment.schedule {
@@ -278,6 +279,9 @@ impl Recipe {
             let mut requests = experiment.requests.clone();
             requests.sort_by_key(|request| request.client);
             self.setup = writer.add_setup(&experiment.setup);
+            for name in &experiment.warming {
+                self.setup.extend(writer.add_reads(name));
+            }
             self.requests = writer.add_requests(&requests, true);
             let repeated = requests.pop().filter(|_| self.symptom == Symptom::Errors);
             let repeated = repeated.map(|last| Request { values: REPEATED_VALUES, ..last });

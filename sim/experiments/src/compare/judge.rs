@@ -105,6 +105,8 @@ pub(crate) struct Nearest {
     pub(crate) differences: Vec<Difference>,
     /// A sentence that ends the message about the differences.
     pub(crate) remark: Option<String>,
+    /// Whether the first difference is an old value from a cache.
+    pub(crate) is_stale: bool,
 }
 
 /// Returns the replies of a reference for which the trial's status is not allowed.
@@ -130,7 +132,15 @@ pub(crate) fn list_unexpected<'r>(
 
 impl Nearest {
     pub(crate) fn new(order: Order, reference: Arc<Trial>) -> Nearest {
-        Nearest { order, reference, differences: Vec::new(), remark: None }
+        Nearest { order, reference, differences: Vec::new(), remark: None, is_stale: false }
+    }
+
+    pub(crate) fn add_remark(&mut self, sentence: &str) {
+        let remark = self.remark.get_or_insert_default();
+        if !remark.is_empty() {
+            remark.push(' ');
+        }
+        remark.push_str(sentence);
     }
 
     /// Returns true if the data is equal, and only the reference's own server errors differ.
@@ -172,6 +182,11 @@ impl<'a> Judge<'a> {
     /// Returns true if `checks.deny` turns a warning into a violation.
     pub(crate) fn denies(&self, code: Waiver) -> bool {
         self.plan.checks.deny().contains(&Denial::Code(code))
+    }
+
+    /// Returns true if a warning fails this run, as a denied one or as the failure of its repro.
+    pub(crate) fn fails_with(&self, code: Waiver) -> bool {
+        self.denies(code) || self.recorded_reason.as_deref() == Some(code.name())
     }
 
     /// Returns the trial of a sequential run, unless the run or its setup has failed.

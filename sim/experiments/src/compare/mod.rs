@@ -1,5 +1,6 @@
 //! Compares a trial with its references.
 
+pub(crate) mod amounts;
 pub(crate) mod differences;
 pub(crate) mod doubts;
 pub(crate) mod facts;

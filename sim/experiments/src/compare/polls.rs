@@ -2,7 +2,8 @@
 //! shape an idle run lacks: workers also poll, with new arguments each time.
 
 use super::judge::Judge;
-use crate::data::{Experiment, Schedule, Step, Variation};
+use crate::data::traffic::Call;
+use crate::data::{Delivery, Experiment, Schedule, Step, Variation};
 use squall_engine::subject::PlanError;
 use std::collections::BTreeSet;
 
@@ -20,7 +21,8 @@ pub(crate) fn remove_polls(judge: &Judge<'_>, steps: &mut Vec<Step>) -> Result<(
         steps.retain(|step| {
             let is_new = |shape| idle.as_ref().is_some_and(|idle| !idle.contains(&shape));
             let call = step.call.as_ref().filter(|call| !call.is_upkeep());
-            !step.is_background || step.is_reached || call.is_some_and(|call| is_new(call.shape()))
+            let shape = call.map(Call::shape).or(step.delivery.as_ref().map(Delivery::shape));
+            !step.is_background || step.is_reached || shape.is_some_and(is_new)
         });
     }
     Ok(())

@@ -61,7 +61,16 @@ pub struct CallRecord {
     pub label: String,
 }
 
-/// A downstream call, a file operation, a reply or a fault.
+/// A broker has sent a message to a consumer.
+#[derive(Clone, Debug)]
+pub struct Delivery {
+    pub topic: String,
+    /// Whether the broker keeps the message until the consumer acknowledges it.
+    pub awaits_ack: bool,
+    pub body: traffic::Payload,
+}
+
+/// A downstream call, a delivery, a file operation, a reply or a fault.
 #[derive(Clone, Debug, Default)]
 pub struct Step {
     /// The client whose request has caused the step, if that is known.
@@ -84,6 +93,10 @@ pub struct Step {
     pub response: Option<traffic::Response>,
     /// Whether the step is a send on a connection that uses TLS.
     pub is_encrypted: bool,
+    /// Whether the step is a send in the protocol of Kafka, which is not decoded.
+    pub is_kafka: bool,
+    /// The message that `caller` delivers to `node`. Such a step has no point.
+    pub delivery: Option<Delivery>,
     /// This and later fields are set only if the experiment [locates](crate::Experiment::locates).
     pub file: Option<FileUse>,
     /// The innermost frames of the project's own code that have caused the step.
@@ -93,6 +106,17 @@ pub struct Step {
 }
 
 impl Step {
+    /// Identifies a call or a file operation in runs with other data.
+    pub(crate) fn signature(&self) -> (&str, Option<String>) {
+        (&self.node, self.call.as_ref().map(traffic::Call::shape).or(self.syscall.clone()))
+    }
+
+    /// Returns the topics of the messages that this step acknowledges.
+    pub(crate) fn list_acknowledged(&self) -> impl Iterator<Item = String> {
+        let calls = self.call.iter().flat_map(traffic::Call::with_preceding);
+        calls.filter_map(traffic::Call::find_acknowledged)
+    }
+
     pub(crate) fn changes_no_row(&self) -> bool {
         let is_write =
             |call: &traffic::Call| call.preceding.is_empty() && WRITES.contains(&&*call.verb);

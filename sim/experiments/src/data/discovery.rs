@@ -2,6 +2,7 @@
 
 use super::{Access, Class, Impact, Point, Topology};
 use serde::{Deserialize, Serialize};
+use squall_config::programs::is_default;
 use squall_engine::units::Span;
 use std::collections::BTreeSet;
 
@@ -35,6 +36,8 @@ pub(crate) struct Survey {
     /// Where the request can get a fault, in the order of its steps.
     pub(crate) places: Vec<Place>,
     pub(crate) has_go_server: bool,
+    /// Whether the request's faults need warm caches. Only [`super::Schedule::Warming`] sets this.
+    pub(crate) has_cache: bool,
     /// See [`crate::Experiment::settling_time`].
     pub(crate) settling_time: Option<Span>,
 }
@@ -68,6 +71,12 @@ pub(crate) struct Place {
     pub(crate) is_background: bool,
     /// Whether the step is a commit, a write to a file or a call to another service.
     pub(crate) can_tear: bool,
+    /// Whether the step acknowledges a message.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) is_ack: bool,
+    /// For a consumer's first step after a delivery, the broker that still has the message.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) broker: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]

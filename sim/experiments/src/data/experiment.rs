@@ -25,6 +25,9 @@ pub struct Experiment {
     pub(crate) requests: Vec<Request>,
     pub(crate) schedule: Schedule,
     pub(crate) reads: Vec<String>,
+    /// The reads that also precede the requests, to fill caches.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) warming: Vec<String>,
     /// Whether the requests meet a fault. The reads then follow a new login and are retried after a
     /// server error, in the references too. A difference must outlast `checks.recovers_within`.
     #[serde(default, rename = "reconnects", skip_serializing_if = "is_default")]
@@ -196,6 +199,7 @@ impl Experiment {
             requests,
             schedule,
             reads,
+            warming: Vec::new(),
             has_fault: false,
             reads_late: false,
             settles: false,
@@ -278,6 +282,10 @@ impl Experiment {
         Experiment { schedule, ..self.clone() }
     }
 
+    pub(crate) fn without_warming(&self) -> Experiment {
+        Experiment { warming: Vec::new(), ..self.clone() }
+    }
+
     pub fn of_plan(plan: &Plan) -> Option<Experiment> {
         Experiment::deserialize(&plan.config[PlanKey::Experiment.name()]).ok()
     }
@@ -295,7 +303,8 @@ impl Experiment {
     /// Checks an experiment from a stored plan.
     pub fn validate(&self, config: &Config, roster: &Roster) -> Result<(), String> {
         let groups = self.list_groups();
-        let mut names = groups.iter().flat_map(Group::operations).chain(&self.reads);
+        let reads = self.reads.iter().chain(&self.warming);
+        let mut names = groups.iter().flat_map(Group::operations).chain(reads);
         if let Some(name) = names.find(|name| !config.operations.contains_key(*name)) {
             return Err(format!("`{name}` is not an operation"));
         }
@@ -327,7 +336,7 @@ impl Experiment {
                 return Err(format!("the server of `{operation}` has no replica {replica}"));
             }
         }
-        let nodes = match (&self.schedule, self.schedule.point()) {
+        let mut nodes = match (&self.schedule, self.schedule.point()) {
             (Schedule::Outage(outage), _) => {
                 outage.disturbance.validate()?;
                 outage.disturbance.list_nodes()
@@ -335,6 +344,9 @@ impl Experiment {
             (_, Some(Point::File { node, .. } | Point::Reply { node })) => vec![node.clone()],
             _ => Vec::new(),
         };
+        if let Schedule::Fault(fault) = &self.schedule {
+            nodes.extend(fault.broker.clone());
+        }
         if let Some(node) = nodes.iter().find(|node| !roster.node_names().contains(node)) {
             return Err(format!("`{node}` is not a node"));
         }

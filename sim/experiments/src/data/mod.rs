@@ -20,7 +20,9 @@ mod trial;
 mod verdict;
 
 pub(crate) use accesses::{Access, list_accesses, trim_accesses};
-pub use calls::{Call, CallRecord, FileUse, GoServer, Member, NO_SESSION, Step, TrialCrash};
+pub use calls::{
+    Call, CallRecord, Delivery, FileUse, GoServer, Member, NO_SESSION, Step, TrialCrash,
+};
 pub(crate) use discovery::{Discovery, Place, ScreenedPair, Survey, Suspect, Transport};
 pub use experiment::{CLIENTS, Experiment};
 pub(crate) use experiment::{Group, Identity, Request, identify, name_operations};
@@ -45,7 +47,7 @@ pub(crate) use schedule::{
 pub(crate) use tables::table_field;
 pub use tables::{Row, Table, Tables};
 pub(crate) use text::{child_field, hash, shorten};
-pub(crate) use trial::{ACCEPTED, CallCount, Delay, Hang, Key, Later, State, TOO_MANY_REQUESTS};
+pub(crate) use trial::{ACCEPTED, CallCounts, Delay, Hang, Key, Later, State, TOO_MANY_REQUESTS};
 pub use trial::{Class, Panic, Reply, Trial};
 pub use verdict::{ExperimentResult, Failure, FindingKey, Reason, Verdict};
 pub(crate) use verdict::{RecordedFailure, SequentialResult};

@@ -17,6 +17,8 @@ pub(crate) enum Schedule {
     Survey,
     /// One request, to find its calls and those of its background work.
     Background,
+    /// One request after the reads that it changes, to find caches and its steps with warm ones.
+    Warming,
     /// One request, to find the locks that it passes.
     Locks,
     /// One request that has crashed a program in the API trial.
@@ -51,6 +53,7 @@ impl Schedule {
             Schedule::Fault(Fault { disruption: Disruption::PauseAndSend, .. }) => Some(2),
             Schedule::Survey
             | Schedule::Background
+            | Schedule::Warming
             | Schedule::Locks
             | Schedule::Crash
             | Schedule::Fault(_) => Some(1),
@@ -116,6 +119,8 @@ pub(crate) enum Variation {
     TwiceSoon,
     /// This node is killed before the setup, which changes terms and instance ids.
     Restarted(String),
+    /// This node is killed once the requests have settled, which resets what it has in memory.
+    RestartedLater(String),
     /// A pause separates the requests, in which workers can finish.
     Paused,
     /// The run has the delays that an experiment has added, which change durations and ages.
@@ -182,6 +187,9 @@ pub(crate) struct Fault {
     pub(crate) disruption: Disruption,
     /// Whether the request is sent again after the fault, because it is `idempotent`.
     pub(crate) repeats: bool,
+    /// The broker that is killed together with its consumer, while it has their message.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) broker: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -205,6 +213,12 @@ pub(crate) enum Disruption {
     Pause,
     /// The same, and the other replica gets a second request.
     PauseAndSend,
+}
+
+impl Disruption {
+    pub(crate) fn is_kill(self) -> bool {
+        matches!(self, Disruption::Kill | Disruption::KillBefore)
+    }
 }
 
 /// Stores a kill as `false` and a reset as `true`, as release 0.1.5 does.

@@ -2,7 +2,7 @@
 
 use super::{Access, Place, Point, Step, Survey, Transport, hash, list_accesses, trim_accesses};
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const POINTS_MAX: usize = 20;
 const BACKGROUND_CALLS_MAX: usize = 30;
@@ -106,6 +106,22 @@ impl Place {
             transport,
             is_background: step.is_background,
             can_tear,
+            is_ack: step.list_acknowledged().next().is_some(),
+            broker: None,
+        }
+    }
+}
+
+/// Marks the first place of each consumer after a delivery that it must acknowledge.
+fn mark_brokers(steps: &[Step], places: &mut [Place]) {
+    let mut brokers = BTreeMap::new();
+    for step in steps {
+        if step.delivery.as_ref().is_some_and(|delivery| delivery.awaits_ack) {
+            brokers.insert(&step.node, &step.caller);
+        } else if let Some(place) =
+            places.iter_mut().find(|place| step.point.as_ref() == Some(&place.point))
+        {
+            place.broker = brokers.remove(&step.caller).cloned();
         }
     }
 }
@@ -152,6 +168,7 @@ impl Survey {
                 places.push(Place::new(step, access, can_tear));
             }
         }
+        mark_brokers(steps, &mut places);
         let holds = list_holds(steps, &all_files);
         trim_accesses(&mut accesses, &holds);
         let calls = steps.iter().filter(|step| step.syscall.is_none() && !step.node.is_empty());

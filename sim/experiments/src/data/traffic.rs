@@ -3,7 +3,17 @@
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
-/// A request of HTTP or gRPC, an SQL statement, or a Redis command.
+// The verbs of calls to a broker.
+pub const PUBLISH: &str = "PUBLISH";
+pub const ACK: &str = "ACK";
+/// The consumer asks for another delivery.
+pub const NACK: &str = "NACK";
+/// The consumer refuses a message for good.
+pub const REJECT: &str = "REJECT";
+/// A handshake, a subscription, a heartbeat or a poll.
+pub const CONTROL: &str = "CONTROL";
+
+/// A request of HTTP or gRPC, an SQL statement, a Redis command, or a call to a broker.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Call {
     /// The wire protocol, such as `http1`, `http2`, `grpc`, `postgres`, `mysql` or `redis`.
@@ -13,7 +23,8 @@ pub struct Call {
     /// SQL clients also log in (`STARTUP`) and only prepare a statement (`PREPARE`). MySQL has
     /// further commands without a statement, such as `PING` and `CLOSE`.
     pub verb: String,
-    /// The request target of HTTP, or the path of a gRPC method. Empty for SQL and Redis.
+    /// The request target of HTTP, the path of a gRPC method, or the topic of a message. Empty for
+    /// SQL and Redis.
     pub target: String,
     /// The SQL text as the client has written it, up to 16 MiB. Empty for other protocols.
     pub statement: String,
@@ -21,7 +32,7 @@ pub struct Call {
     /// Binary parameters of known types are converted to text. `STARTUP` has the user and the
     /// database, which is empty if the client has selected none.
     pub arguments: Vec<Option<Payload>>,
-    /// The body of HTTP or gRPC, without chunk framing. It is not decompressed.
+    /// The body of HTTP, gRPC or a message, without chunk framing. It is not decompressed.
     pub body: Payload,
     /// The calls that were pipelined ahead of this one, oldest first, such as the commands before
     /// an `EXEC`. Their own `preceding` is empty. A very long pipeline has only its first calls.

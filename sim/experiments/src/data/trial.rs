@@ -128,13 +128,9 @@ pub(crate) struct Key {
 
 pub(crate) type State = BTreeMap<Key, Reply>;
 
-/// Counts the calls of each shape.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct CallCount {
-    pub(crate) server: String,
-    /// How many were HTTP calls that can have an effect, and got no error.
-    pub(crate) accepted: usize,
-}
+/// By the shape of a call and by its server, how many HTTP calls that can have an effect have got
+/// no error. Every other call and each delivery only has an entry.
+pub(crate) type CallCounts = BTreeMap<String, BTreeMap<String, usize>>;
 
 /// A valid request that follows the experiment.
 #[derive(Clone, Debug)]
@@ -199,6 +195,9 @@ pub struct Trial {
     /// The node at which the hold or the fault took place.
     pub(crate) reached: Option<String>,
     pub(crate) state: State,
+    /// The responses to the reads that have warmed the caches, and whether one came from a cache.
+    pub(crate) warmed: State,
+    pub(crate) has_cache: bool,
     /// When the first request was sent.
     pub(crate) sent_at: Time,
     /// By how much the time from then to the end of the reads has exceeded the planned waits.
@@ -212,8 +211,8 @@ pub struct Trial {
     /// The rows before the reads, and those after a repetition with new data.
     pub(crate) tables: Arc<Tables>,
     pub(crate) extended_tables: Option<Arc<Tables>>,
-    /// The calls up to the reads that follow a fault, by their shapes.
-    pub(crate) calls: BTreeMap<String, CallCount>,
+    /// The calls up to the reads that follow a fault.
+    pub(crate) calls: CallCounts,
     /// The valid requests that follow a fault, a burst or an idle period.
     pub(crate) later: Vec<Later>,
     /// The states during a long wait for a recovery, with their times, and the result of that wait.

@@ -4,6 +4,7 @@ use super::wording::letter;
 use crate::data::traffic::{Call, Payload};
 use crate::data::{Point, Step, Trial, shorten};
 use squall_engine::sim::{Comparison, StepDetail};
+use std::collections::BTreeSet;
 
 /// How many of the last steps a verdict lists, besides those of a collision.
 const STEPS_MAX: usize = 80;
@@ -18,7 +19,7 @@ impl Call {
         };
         let arguments = Vec::from_iter(self.arguments.iter().map(format));
         if !self.is_sql() {
-            let body = self.is_http().then(|| to_text(&self.body));
+            let body = (self.is_http() || self.is_to_broker()).then(|| to_text(&self.body));
             return Vec::from_iter([self.route()].into_iter().chain(arguments).chain(body))
                 .join(" ");
         }
@@ -32,7 +33,7 @@ impl Call {
 impl Step {
     fn describe(&self, text: &str) -> String {
         match self.point {
-            Some(Point::Call(_)) if self.is_background => {
+            _ if self.is_background || self.delivery.is_some() => {
                 format!("from {} to {}: {text}", self.caller, self.node)
             }
             Some(Point::Call(_)) if self.changes_no_row() => {
@@ -101,6 +102,12 @@ pub(crate) fn list(trial: &Trial) -> Comparison {
              conflicts, their background work gets no faults, and no call gets a 503"
         );
         notes.extend((!notes.contains(&note)).then_some(note));
+    }
+    let to_kafka = trial.steps.iter().filter(|step| step.is_kafka);
+    for node in BTreeSet::from_iter(to_kafka.map(|step| &step.node)) {
+        notes.push(format!(
+            "the messages of Kafka on {node} are no steps, so only outages test their consumers"
+        ));
     }
     let mut comparison =
         Comparison { requests: requests.collect(), notes, ..Comparison::default() };

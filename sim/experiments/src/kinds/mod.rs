@@ -176,6 +176,7 @@ impl Schedule {
             Schedule::Background => {
                 (Name::SURVEY, Role::Standalone(&fault::background::BackgroundSurvey))
             }
+            Schedule::Warming => (Name::SURVEY, Role::Standalone(&fault::caches::WarmSurvey)),
             Schedule::Crash => (Name::SURVEY, Role::Standalone(&crash::CrashRepetition)),
             Schedule::Locks => (Name::SURVEY, Role::Standalone(&races::stall::LockSurvey)),
             Schedule::Simultaneous => {

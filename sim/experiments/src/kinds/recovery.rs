@@ -4,15 +4,18 @@
 use super::hangs::HANG;
 use crate::compare::differences::{Difference, compare};
 use crate::compare::judge::{Judge, Nearest};
-use crate::data::{Delay, Experiment, Extension, Later, Reason, Reply, Variation, Verdict};
+use crate::data::{
+    Delay, Experiment, Extension, Later, Reason, Reply, State, Trial, Variation, Verdict,
+};
 use crate::run::waits::LONG_WAIT;
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::PlanError;
 use squall_engine::units::Span;
+use std::sync::Arc;
 
 pub(crate) const STILL_FAILS: Reason = Reason::Violation("still-fails");
 /// Most recoveries take less than this, which is far cheaper to wait for.
-const SHORT_WAIT: Span = Span::secs(5 * 60);
+pub(crate) const SHORT_WAIT: Span = Span::secs(5 * 60);
 
 impl Delay {
     pub(crate) fn to_reason(self, violation: Reason) -> Reason {
@@ -54,27 +57,48 @@ fn wait_for_request(judge: &Judge<'_>, index: usize) -> Result<Delay, PlanError>
     Ok(judge.run_control(&extended)?.map_or(Delay::Unknown, |trial| trial.delay))
 }
 
-/// Repeats the experiment with further reads, until its first difference from `nearest` ends.
-pub(crate) fn wait_for_reads(judge: &Judge<'_>, nearest: &Nearest) -> Result<Delay, PlanError> {
+/// Repeats the experiment, and then its reads for `limit`.
+pub(crate) fn repeat_reads(
+    judge: &Judge<'_>,
+    limit: Span,
+) -> Result<Option<Arc<Trial>>, PlanError> {
+    let extension = Some(Extension::Reads(limit));
+    judge.run_control(&Experiment { extension, ..judge.experiment.clone() })
+}
+
+impl Trial {
+    /// Returns the time of the first later state that has all reads, and for which `is_right` holds.
+    pub(crate) fn find_recovery(&self, is_right: &dyn Fn(&State) -> bool) -> Option<Span> {
+        let is_complete = |state: &State| self.state.keys().all(|key| state.contains_key(key));
+        let mut states = self.later_states.iter();
+        states.find(|(_, state)| is_complete(state) && is_right(state)).map(|(time, _)| *time)
+    }
+}
+
+/// Repeats the experiment with further reads, until `is_right` holds for them.
+pub(crate) fn wait_for_state(
+    judge: &Judge<'_>,
+    is_right: &dyn Fn(&State) -> bool,
+) -> Result<Delay, PlanError> {
     if judge.defers_confirmation {
         return Ok(defer(judge));
     }
     for limit in [SHORT_WAIT, LONG_WAIT] {
-        let extension = Some(Extension::Reads(limit));
-        let extended = Experiment { extension, ..judge.experiment.clone() };
-        let Some(trial) = judge.run_control(&extended)? else { return Ok(Delay::Unknown) };
-        for (time, state) in &trial.later_states {
-            let differences = compare(&judge.masks, state, &nearest.reference.state);
-            let is_read = |key| state.contains_key(key) || !trial.state.contains_key(key);
-            if !nearest.differences[0].is_among(&differences) && trial.state.keys().all(is_read) {
-                return Ok(Delay::Recovered(*time));
-            }
-        }
-        if let Delay::Cut(_) = trial.delay {
+        let Some(trial) = repeat_reads(judge, limit)? else { return Ok(Delay::Unknown) };
+        if let Some(time) = trial.find_recovery(is_right) {
+            return Ok(Delay::Recovered(time));
+        } else if let Delay::Cut(_) = trial.delay {
             return Ok(trial.delay);
         }
     }
     Ok(Delay::Lasting)
+}
+
+/// Waits until the first difference from `nearest` ends.
+pub(crate) fn wait_for_reads(judge: &Judge<'_>, nearest: &Nearest) -> Result<Delay, PlanError> {
+    wait_for_state(judge, &|state| {
+        !nearest.differences[0].is_among(&compare(&judge.masks, state, &nearest.reference.state))
+    })
 }
 
 /// Returns the reply to the write that follows a sequential run. Without an earlier request, that

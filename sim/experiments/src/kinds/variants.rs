@@ -21,8 +21,9 @@ pub fn vary(
     let Role::Compared(kind) = failed.schedule.role() else { return doubt };
     let mut surveys = Vec::new();
     for request in &failed.requests {
+        let setup = config.list_setup(&[&request.operation]);
         let survey = Experiment {
-            setup: config.list_setup(&[&request.operation]),
+            setup: if failed.warming.is_empty() { setup } else { failed.setup.clone() },
             requests: vec![Request { client: 0, ..request.clone() }],
             schedule: kind.survey_schedule(&failed),
             reads: Vec::new(),

@@ -7,4 +7,5 @@ pub(crate) mod references;
 pub(crate) mod script;
 pub(crate) mod system;
 pub(crate) mod waits;
+mod warming;
 pub(crate) mod watching;

@@ -69,6 +69,10 @@ impl Variation {
                 script.wait = script.wait.saturating_sub(script.recovers_within)
             }
             Variation::Delayed(delays) => script.wait += delays.reads,
+            Variation::RestartedLater(node) => {
+                script.caller.wait(script.wait);
+                script.caller.system.apply(Action::Restart(node));
+            }
             Variation::DoubleReads { at_once } => send_double_reads(script, *at_once),
             Variation::Aged(age) => {
                 let (start, mut steps_left) = (script.caller.system.now(), AGEING_STEPS_MAX);

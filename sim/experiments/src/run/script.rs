@@ -78,16 +78,21 @@ impl Script<'_, '_> {
             return Ok(());
         }
         self.observe(trial);
-        let Some(Extension::Reads(limit)) = self.experiment.extension else {
-            return self.repeat_write(trial);
-        };
+        if let Some(Extension::Reads(limit)) = self.experiment.extension {
+            self.repeat_reads(limit, trial);
+            return Ok(());
+        }
+        self.repeat_write(trial)
+    }
+
+    /// Adds the later states of a wait for a recovery to the trial.
+    pub(crate) fn repeat_reads(&mut self, limit: Span, trial: &mut Trial) {
         trial.delay = self.wait_for_recovery(limit, &mut |script, time| {
             let mut state = State::new();
             script.read_and_finish(&mut state);
             trial.later_states.push((time, state));
             false
         });
-        Ok(())
     }
 
     /// Creates the experiment's data, and sends its requests with `perform`.
@@ -102,6 +107,7 @@ impl Script<'_, '_> {
         if self.experiment.settles && !setup.is_empty() {
             self.caller.wait(follow_time(self.caller.config));
         }
+        self.warm_caches(trial);
         self.caller.retries = 0;
         trial.sent_at = self.caller.system.now();
         let Performance { replies, reached, steps } = perform(self.caller, &calls);
@@ -266,8 +272,10 @@ impl Script<'_, '_> {
     /// Returns true if a comparison needs the rows of this run.
     fn reads_rows(&self) -> bool {
         let Experiment { schedule, requests, has_fault, .. } = self.experiment;
-        !matches!(schedule, Schedule::Survey | Schedule::Reference(Variation::Aged(_)))
-            && (*has_fault || !requests.is_empty())
+        !matches!(
+            schedule,
+            Schedule::Survey | Schedule::Warming | Schedule::Reference(Variation::Aged(_))
+        ) && (*has_fault || !requests.is_empty())
     }
 
     /// Waits, and then reads the rows and sends the reads.

@@ -3,11 +3,10 @@
 use super::script::ScriptCaller;
 use super::system::{Action, Watch};
 use crate::data::traffic::Status;
-use crate::data::{Call, CallCount, Point, Reply, Step};
+use crate::data::{Call, CallCounts, Point, Reply, Step};
 use squall_config::programs::Config;
 use squall_engine::ids::Time;
 use squall_engine::units::Span;
-use std::collections::BTreeMap;
 
 /// How long the steps of a request continue after its reply, unless `compare.wait` is longer.
 const FOLLOW_MIN: Span = Span::secs(10);
@@ -25,12 +24,14 @@ pub(crate) fn follow_time(config: &Config) -> Span {
     config.compare.wait.map_or(FOLLOW_MIN, |wait| wait.max(FOLLOW_MIN))
 }
 
-pub(crate) fn count_calls(steps: &[Step], counts: &mut BTreeMap<String, CallCount>) {
+pub(crate) fn count_calls(steps: &[Step], counts: &mut CallCounts) {
     for step in steps {
+        if let Some(delivery) = &step.delivery {
+            counts.entry(delivery.shape()).or_default();
+        }
         let Some(call) = &step.call else { continue };
-        let count = counts.entry(call.shape()).or_default();
-        count.server.clone_from(&step.node);
-        count.accepted += usize::from(
+        let count = counts.entry(call.shape()).or_default().entry(step.node.clone()).or_default();
+        *count += usize::from(
             call.is_http()
                 && !["GET", "HEAD", "OPTIONS"].contains(&call.verb.as_str())
                 && step

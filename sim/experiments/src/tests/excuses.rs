@@ -141,7 +141,7 @@ fn losing_a_write_that_was_only_accepted_is_a_partial_effect() {
         A: to db1: SELECT 1
         A: status 202
         partial-effect: read/count
-        because: `GET /item` has 0 in `/count`, but the nearest sequential run, A alone, has 1. A (`POST /item`) got status 202. web1 was killed after the reply.
+        because: `GET /item` has 0 in `/count`, but the nearest sequential run, A alone, has 1. A (`POST /item`) got status 202. web1 was killed after the reply. The effect of A is absent in `read/count`.
     "#]].assert_eq(&Service::new(&[enqueue], show).transcript(kill(after_reply())));
 }
 

@@ -10,5 +10,6 @@ mod panics;
 mod revised;
 mod search;
 mod services;
+mod transactions;
 mod transcript;
 mod verdicts;

@@ -116,7 +116,7 @@ fn kill_between_two_writes_is_a_partial_effect() {
         A: to db1: INCREMENT count
         A: no result
         partial-effect: read/count
-        because: `GET /item` has 1 in `/count`, but the nearest sequential run, no request, has 0. A (`POST /item`) got no result. web1 was killed after `INCREMENT count`.
+        because: `GET /item` has 1 in `/count`, but the nearest sequential run, no request, has 0. A (`POST /item`) got no result. web1 was killed after `INCREMENT count`. The effect of A is present in `read/count`; absent in `read/log`.
     "#]].assert_eq(&service.transcript(kill(json!({ "call": 0 }))));
 }
 

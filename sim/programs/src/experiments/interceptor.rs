@@ -4,10 +4,11 @@ use super::locator::Locator;
 use super::recorder::{Flow, Login, Recorder};
 use crate::config::kind_of;
 use crate::server::Message;
+use crate::wire::messages::describe_delivery;
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
 use squall::sorted::{VecMap, VecSet};
-use squall_experiments::{Action, Point, Step, Watch};
+use squall_experiments::{Action, Delivery, Point, Step, Watch};
 use squall_tracer::ipc::{
     CallSite, Connection, ConnectionAction, ConnectionFault, Input, JobId, Packet, Segment,
     SegmentKind, SyscallClass, SyscallFault,
@@ -228,6 +229,21 @@ impl Interceptor {
         self.steps.push(Step { client, point: Some(point), ..step });
     }
 
+    fn add_delivery(&mut self, broker: String, consumer: String, delivery: Delivery) {
+        let is_background = self.pending.is_empty();
+        if self.watch.as_ref().is_some_and(|watch| watch.follows || !is_background) {
+            self.steps.push(Step {
+                client: if is_background { None } else { self.owner() },
+                caller: broker,
+                node: consumer,
+                is_background,
+                text: describe_delivery(&delivery),
+                delivery: Some(delivery),
+                ..Step::default()
+            });
+        }
+    }
+
     /// Marks the latest step as the watched point.
     fn reach(&mut self, node: NodeId) {
         let step = self.steps.last_mut().expect("a step has been added");
@@ -257,8 +273,9 @@ impl Interceptor {
         roster: &Roster,
     ) -> Option<Message> {
         let point = self.add_call((from, to), &message, connections, roster);
+        let mut deliveries = Vec::new();
         if let Some(recorder) = &mut self.recorder {
-            recorder.observe(message.packets(), point.as_ref(), &mut self.steps);
+            deliveries = recorder.observe(message.packets(), point.as_ref(), &mut self.steps);
         }
         if let (Some(locator), Some((packet, _))) = (&mut self.locator, message.first_payload()) {
             let call = point.as_ref().and(self.steps.last_mut());
@@ -267,6 +284,9 @@ impl Interceptor {
         }
         if let Some(point) = point {
             self.check_call((from, to), &point, &message);
+        }
+        for delivery in deliveries {
+            self.add_delivery(roster.name(from), roster.name(to), delivery);
         }
         let (Some(call), Some(first)) = (&self.watched, message.packets().first()) else {
             return Some(message);

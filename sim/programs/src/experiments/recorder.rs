@@ -2,7 +2,9 @@
 //! responses.
 
 use crate::preview::{MAX_LABEL_CHARS, truncate};
-use crate::wire::{Call, ConnectionDecoder, Detail, Event, Output, Response, Side, sql};
+use crate::wire::{
+    Call, ConnectionDecoder, Delivery, Detail, Event, Output, Response, Side, messages, sql,
+};
 use squall::sorted::VecMap;
 use squall_experiments::{Point, Step};
 use squall_tracer::ipc::{Packet, SegmentKind};
@@ -64,11 +66,19 @@ pub(super) struct Recorder {
     logins: Vec<Login>,
     /// The size of the calls that the current list of steps has been given.
     recorded_bytes: usize,
+    /// The deliveries in the current message.
+    deliveries: Vec<Delivery>,
 }
 
 impl Recorder {
     pub(super) fn new(revision: u32) -> Recorder {
-        Recorder { revision, connections: VecMap::new(), logins: Vec::new(), recorded_bytes: 0 }
+        Recorder {
+            revision,
+            connections: VecMap::new(),
+            logins: Vec::new(),
+            recorded_bytes: 0,
+            deliveries: Vec::new(),
+        }
     }
 
     /// Returns the distinct logins between nodes since their boot, oldest first.
@@ -77,13 +87,13 @@ impl Recorder {
     }
 
     /// Decodes a message. The caller must pass every message that a node sends, in order. `point`
-    /// names the step that gets the calls that the message completes.
+    /// names the step that gets the calls that the message completes. Returns its deliveries.
     pub(super) fn observe(
         &mut self,
         packets: &[Packet],
         point: Option<&Point>,
         steps: &mut [Step],
-    ) {
+    ) -> Vec<Delivery> {
         if point.is_some() && steps.iter().all(|step| step.call.is_none()) {
             self.recorded_bytes = 0;
         }
@@ -91,10 +101,11 @@ impl Recorder {
             self.observe_packet(packet, point, steps);
         }
         if let Some(step) = find_step(steps, point)
-            && let Some(text) = step.call.as_ref().and_then(describe_statements)
+            && let Some(text) = step.call.as_ref().and_then(describe_calls)
         {
             step.text = text;
         }
+        std::mem::take(&mut self.deliveries)
     }
 
     fn observe_packet(&mut self, packet: &Packet, point: Option<&Point>, steps: &mut [Step]) {
@@ -113,6 +124,7 @@ impl Recorder {
         let bytes = connection.take_new_bytes(side, segment.sequence(), packet.payload());
         let mut out = Output::new(Detail::Contents);
         let mut carries_calls = connection.is_encrypted
+            || connection.is_kafka
             || bytes.is_empty()
             || connection.decoder.feed(side, bytes, &mut out).is_ok();
         for event in out.events {
@@ -127,18 +139,20 @@ impl Recorder {
             } else if matches!(event, Event::Upgrade) {
                 carries_calls = false;
                 break;
+            } else if let Event::Delivery(delivery) = event {
+                self.deliveries.extend((self.revision >= messages::REVISION).then_some(*delivery));
+                continue;
             }
             let has_room = self.recorded_bytes <= MAX_RECORDED_BYTES;
             connection.apply(event, side, if has_room { point } else { None }, steps);
         }
-        if connection.is_encrypted
-            && let Some(step) = find_step(steps, point)
-        {
-            step.is_encrypted = true;
+        if let Some(step) = find_step(steps, point) {
+            step.is_encrypted |= connection.is_encrypted;
+            step.is_kafka |= connection.is_kafka;
         }
         connection.has_closed[side as usize] |= segment.kind() == SegmentKind::Fin;
         let has_ended = segment.kind() == SegmentKind::Reset || connection.has_closed == [true; 2];
-        if has_ended || !(carries_calls || connection.is_encrypted) {
+        if has_ended || !(carries_calls || connection.is_encrypted || connection.is_kafka) {
             self.connections.remove(&key);
         }
     }
@@ -148,15 +162,20 @@ fn is_sql(call: &Call) -> bool {
     matches!(&*call.protocol, "postgres" | "mysql")
 }
 
-/// Describes a step's SQL calls, unless the label of its packet is as good. A label is made from
-/// one direction, so it lacks MySQL's prepared statements and the types that PostgreSQL infers.
-fn describe_statements(last: &Call) -> Option<String> {
+/// Describes a step's calls, unless the label of its packet is as good. A label is made from one
+/// direction, so it lacks MySQL's prepared statements, the types that PostgreSQL infers, and the
+/// topic of an acknowledgement.
+fn describe_calls(last: &Call) -> Option<String> {
     let calls = || last.preceding.iter().chain([last]);
     let has_parameters = |call: &Call| !call.statement.is_empty() && !call.arguments.is_empty();
-    if !is_sql(last) || last.protocol == "postgres" && !calls().any(has_parameters) {
+    let describe = if last.is_to_broker() && !last.is_upkeep() {
+        messages::describe_call
+    } else if is_sql(last) && (last.protocol != "postgres" || calls().any(has_parameters)) {
+        sql::describe_call
+    } else {
         return None;
-    }
-    let texts: Vec<String> = calls().take(MAX_DESCRIBED_CALLS).map(sql::describe_call).collect();
+    };
+    let texts: Vec<String> = calls().take(MAX_DESCRIBED_CALLS).map(describe).collect();
     Some(truncate(&texts.join(", ").replace(char::is_control, " "), MAX_LABEL_CHARS))
 }
 
@@ -168,6 +187,7 @@ struct Connection {
     /// For each [`Side`], whether it has sent a FIN.
     has_closed: [bool; 2],
     is_encrypted: bool,
+    is_kafka: bool,
     /// Whether an SQL transaction was open after the latest response.
     is_in_transaction: bool,
     /// Whether one is open after the response that ends next.
@@ -221,6 +241,8 @@ impl Connection {
             }
             Event::Cancel(stream) => self.end(stream),
             Event::Tls => self.is_encrypted = true,
+            Event::Kafka => self.is_kafka = true,
+            Event::Delivery(_) => {}
             Event::Upgrade | Event::Upload(_) | Event::Data(_) | Event::Description(_) => {}
         }
     }
@@ -246,13 +268,17 @@ impl Connection {
     }
 
     /// Records a call that needs no response, unless it would hide the response to an earlier call.
-    fn notify(&self, call: Call, point: Option<&Point>, steps: &mut [Step]) {
-        if let Some(step) = find_step(steps, point)
-            && step.call.is_none()
-        {
-            step.call = Some(call);
-            self.complete(step.response.insert(Response::default()));
+    /// Whether a message shares its step with a poll depends on chance, so the poll is left out.
+    fn notify(&self, mut call: Call, point: Option<&Point>, steps: &mut [Step]) {
+        let Some(step) = find_step(steps, point) else { return };
+        if step.call.is_some() && (!call.is_to_broker() || call.is_upkeep()) {
+            return;
         }
+        if let Some(earlier) = step.call.take().filter(|earlier| !earlier.is_upkeep()) {
+            call.pipeline_after(earlier);
+        }
+        step.call = Some(call);
+        self.complete(step.response.insert(Response::default()));
     }
 
     fn complete(&self, response: &mut Response) {

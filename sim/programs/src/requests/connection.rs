@@ -178,6 +178,7 @@ impl Connection {
             }
             Event::Description(_) | Event::Code(..) | Event::Body(..) => return,
             Event::Call { .. } | Event::Notification(_) => return,
+            Event::Delivery(_) | Event::Kafka => return,
             Event::Upgrade | Event::Tls | Event::InTransaction => return,
             Event::Cancel(_) => None,
             Event::Upload(stream) => pending.rfind(|request| request.stream == *stream),
@@ -232,6 +233,7 @@ impl Connection {
             Event::Description(_) | Event::Code(..) | Event::Body(..) => {}
             // A notification is no request: without a response, it shows nothing about the server.
             Event::Notification(_) | Event::Tls | Event::InTransaction => {}
+            Event::Delivery(_) | Event::Kafka => {}
             Event::Upgrade => {
                 self.decoder = ConnectionDecoder::Upgraded;
                 self.ended.extend(self.pending.drain(..));

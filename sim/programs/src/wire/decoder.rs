@@ -1,6 +1,6 @@
 //! The trait that a protocol implements, and the events that it emits.
 
-use super::{Call, Status};
+use super::{Call, Delivery, Status};
 use crate::base::text::shorten;
 
 /// How many bytes of prepared statements one [`Output`] copies whole. A few bytes of input suffice
@@ -41,7 +41,8 @@ pub(crate) enum Detail {
     Routes,
     /// Routes, and [`Event::Description`].
     Descriptions,
-    /// Routes, all other fields of calls, and the events `Code`, `Body` and `InTransaction`.
+    /// Routes, all other fields of calls, the events `Code`, `Body`, `Delivery` and
+    /// `InTransaction`, and the protocols of brokers.
     Contents,
 }
 
@@ -60,6 +61,8 @@ pub(crate) enum Event {
     Call { stream: u32, call: Box<Call>, get: Option<Vec<u8>> },
     /// A whole call to which the server does not respond.
     Notification(Box<Call>),
+    /// The server has sent a whole message to a consumer.
+    Delivery(Box<Delivery>),
     /// The client has sent a part of the call's body.
     Upload(u32),
     /// The status of the response. A response without this event has succeeded.
@@ -74,6 +77,8 @@ pub(crate) enum Event {
     Upgrade,
     /// The rest of the connection uses TLS.
     Tls,
+    /// The connection uses the protocol of Kafka, which is not decoded.
+    Kafka,
     /// An SQL transaction is open after the response that ends next.
     InTransaction,
     /// A preview of the bytes from which the next event was decoded.
@@ -115,6 +120,10 @@ impl Output {
 
     pub(super) fn call(&mut self, stream: u32, call: Call) {
         self.push(Event::Call { stream, call: Box::new(call), get: None });
+    }
+
+    pub(super) fn notify(&mut self, call: Call) {
+        self.push(Event::Notification(Box::new(call)));
     }
 
     /// Describes the bytes of the events that follow, if the reader needs that.

@@ -3,11 +3,15 @@
 //! A protocol's [`Decoder`] turns the bytes of a connection into [`Event`]s. The labels of packets,
 //! the table of requests and the steps of experiments are all made from those.
 
+mod amqp;
 mod decoder;
 mod frames;
 pub(crate) mod http1;
 pub(crate) mod http2;
+mod kafka;
+pub(crate) mod messages;
 mod mysql;
+mod nats;
 pub(crate) mod payload;
 mod postgres;
 pub(crate) mod resp;
@@ -16,6 +20,7 @@ pub(crate) mod sql;
 pub(crate) mod testing;
 
 pub(crate) use decoder::{Decoder, Description, Detail, Event, Output, Side, Undecodable};
+pub(crate) use squall_experiments::Delivery;
 pub(crate) use squall_experiments::traffic::{Call, Payload, Response, Status};
 
 use crate::base::Rules;
@@ -25,6 +30,9 @@ use std::collections::VecDeque;
 /// letter as the first byte, so it comes last.
 const PROTOCOLS: &[Protocol] =
     &[http2::PROTOCOL, postgres::PROTOCOL, mysql::PROTOCOL, resp::PROTOCOL, http1::PROTOCOL];
+
+/// Only the steps of experiments use these decoders, since messages are no requests.
+const BROKERS: &[Protocol] = &[nats::PROTOCOL, amqp::PROTOCOL];
 
 /// The limit on the memory for a connection's calls whose responses have not ended, in bytes.
 const MAX_PENDING_BYTES: usize = 64 << 20;
@@ -95,8 +103,13 @@ impl ConnectionDecoder {
                 Err(Undecodable)
             }
             &mut ConnectionDecoder::Unknown { revision } => {
-                let mut known = PROTOCOLS.iter().filter(|protocol| protocol.revision <= revision);
+                let brokers = if out.detail == Detail::Contents { BROKERS } else { &[] };
+                let all = brokers.iter().chain(PROTOCOLS);
+                let mut known = all.filter(|protocol| protocol.revision <= revision);
                 let decoder = known.find_map(|protocol| (protocol.detect)(side, bytes));
+                if decoder.is_none() && side == Side::Client && kafka::is_request(bytes) {
+                    out.push(Event::Kafka);
+                }
                 *self = ConnectionDecoder::Known(decoder.ok_or(Undecodable)?, Backlog::default());
                 self.feed(side, bytes, out)
             }

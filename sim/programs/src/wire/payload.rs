@@ -1,6 +1,6 @@
 //! Describes a payload in one line, without the state of its connection.
 
-use super::{Labelling, PROTOCOLS, http1};
+use super::{BROKERS, Labelling, PROTOCOLS, http1};
 use crate::base::text::shorten;
 use std::rc::Rc;
 
@@ -30,7 +30,7 @@ impl Preview {
 
     /// Describes a segment of a protocol that has [`Labelling::SegmentForPeople`].
     pub(crate) fn for_people(bytes: &[u8]) -> Option<Preview> {
-        let text = PROTOCOLS.iter().find_map(|protocol| match protocol.labelling {
+        let text = PROTOCOLS.iter().chain(BROKERS).find_map(|protocol| match protocol.labelling {
             Labelling::SegmentForPeople(describe) => describe(bytes),
             Labelling::Decoder | Labelling::Segment(_) => None,
         });

@@ -1,11 +1,12 @@
 //! The protocol of Redis (RESP2 and RESP3).
 
 use super::{
-    Call, Decoder, Description, Detail, Event, Labelling, Output, ParseError, Payload, Protocol,
-    Side, Status, Undecodable,
+    Call, Decoder, Delivery, Description, Detail, Event, Labelling, Output, ParseError, Payload,
+    Protocol, Side, Status, Undecodable,
 };
 use crate::base::text::shorten;
 use serde_json::Value;
+use std::collections::VecDeque;
 
 pub(super) const PROTOCOL: Protocol =
     Protocol { detect, labelling: Labelling::Segment(describe_segment), revision: 0 };
@@ -78,6 +79,44 @@ fn detect(side: Side, first: &[u8]) -> Option<Box<dyn Decoder>> {
 struct Resp {
     /// The value that each [`Side`] is sending.
     readers: [ValueReader; 2],
+    /// For each command without a reply, how it takes messages from a queue, if it does.
+    polls: VecDeque<Option<Poll>>,
+}
+
+/// A command whose reply can deliver a message of a list or a stream.
+struct Poll {
+    /// The key, unless the reply begins with it.
+    key: Option<String>,
+    /// How many strings of the reply precede the first message.
+    skipped: usize,
+    awaits_ack: bool,
+}
+
+impl Poll {
+    fn of_command(words: &[Payload]) -> Option<Poll> {
+        let is_word = |word: &Payload, text: &str| word.bytes.eq_ignore_ascii_case(text.as_bytes());
+        let key = || words.get(1).map(|key| to_text(&key.bytes));
+        let (key, skipped, awaits_ack) = match &*to_text(&words.first()?.bytes).to_uppercase() {
+            "LPOP" | "RPOP" | "LMOVE" | "BLMOVE" | "RPOPLPUSH" | "BRPOPLPUSH" => (key(), 0, false),
+            "BLPOP" | "BRPOP" | "LMPOP" | "BLMPOP" | "XREAD" => (None, 1, false),
+            "XREADGROUP" => (None, 1, !words.iter().any(|word| is_word(word, "NOACK"))),
+            "XCLAIM" => (key(), 0, true),
+            // The reply begins with a cursor.
+            "XAUTOCLAIM" => (key(), 1, true),
+            _ => return None,
+        };
+        Some(Poll { key, skipped, awaits_ack })
+    }
+
+    fn to_delivery(&self, reply: &[Payload]) -> Option<Delivery> {
+        let message = reply.get(self.skipped..).filter(|strings| !strings.is_empty())?;
+        let words = Vec::from_iter(message.iter().map(|string| &string.bytes[..]));
+        Some(Delivery {
+            topic: self.key.clone().unwrap_or_else(|| to_text(&reply[0].bytes)),
+            awaits_ack: self.awaits_ack,
+            body: Payload::new(&words.join(&b' ')),
+        })
+    }
 }
 
 impl Decoder for Resp {
@@ -93,6 +132,14 @@ impl Decoder for Resp {
             if is_complete {
                 let value = std::mem::take(reader);
                 out.describe(|| Description::Content(value.describe()));
+                if keeps_strings {
+                    self.polls.push_back(Poll::of_command(&value.strings));
+                } else if !value.is_push()
+                    && let Some(Some(poll)) = self.polls.pop_front()
+                    && let Some(delivery) = poll.to_delivery(&value.strings)
+                {
+                    out.push(Event::Delivery(delivery.into()));
+                }
                 match side {
                     Side::Client => value.emit_command(out),
                     Side::Server => value.emit_reply(out),
@@ -288,6 +335,20 @@ fn parse_element(input: &mut &[u8], depth: u32) -> Result<Result<Value, String>,
 mod tests {
     use crate::wire::Side::{Client, Server};
     use crate::wire::testing::transcribe;
+
+    #[test]
+    fn only_a_poll_that_gets_a_message_is_a_delivery() {
+        let encode =
+            |line: &str| super::encode_command(&Vec::from_iter(line.split(' ').map(String::from)));
+        let read_group = "XREADGROUP GROUP g c STREAMS jobs >";
+        let commands =
+            ["GET a", "BRPOP b 1", "LPOP c", read_group, read_group].map(encode).concat();
+        let replies = "$1\r\nx\r\n*-1\r\n$1\r\ny\r\n*1\r\n*2\r\n$4\r\njobs\r\n*0\r\n\
+                       *1\r\n*2\r\n$4\r\njobs\r\n*1\r\n*2\r\n$3\r\n1-0\r\n*2\r\n$1\r\nk\r\n$1\r\nv\r\n";
+        let mut lines = transcribe(&[], &[(Client, &commands), (Server, replies.as_bytes())]);
+        lines.retain(|line| line.starts_with("DELIVER"));
+        assert_eq!(lines, ["DELIVER c y", "DELIVER jobs 1-0 k v, awaits an ack"]);
+    }
 
     #[test]
     fn commands_and_replies_are_decoded_around_pushes() {

@@ -99,6 +99,10 @@ fn decode(opening: &[Turn<'_>], turns: &[Turn<'_>], size: usize, detail: Detail)
             Event::Body(_, bytes) => format!("\nBody {}", bytes.escape_ascii()),
             Event::Call { call, .. } => format!("\n{}", describe_call(call)),
             Event::Notification(call) => format!("\nnotifies {}", describe_call(call)),
+            Event::Delivery(delivery) => {
+                let suffix = if delivery.awaits_ack { ", awaits an ack" } else { "" };
+                format!("\n{}{suffix}", super::messages::describe_delivery(delivery))
+            }
             other => format!("\n{other:?}"),
         };
         is_in_body = matches!(event, Event::Body(..));
@@ -112,6 +116,9 @@ fn describe_call(call: &Call) -> String {
     text += &format!("{} {}", call.protocol, call.route());
     if !call.statement.is_empty() {
         text += &format!(" `{}`", call.statement.escape_debug());
+    }
+    if !call.body.bytes.is_empty() {
+        text += &format!(" with {}", call.body.bytes.escape_ascii());
     }
     for argument in &call.arguments {
         text += &match argument {

@@ -3,13 +3,15 @@
 use crate::compare::differences::Difference;
 use crate::compare::judge::Judge;
 use crate::compare::polls::list_idle_shapes;
-use crate::data::{Call, CallCount, Discovery, Reason, Survey, Trial, Verdict, list_accesses};
+use crate::data::{Call, CallCounts, Discovery, Reason, Survey, Trial, Verdict, list_accesses};
 use crate::kinds::Standalone;
 use crate::run::script::{Script, ScriptCaller};
 use crate::run::system::Watch;
 use crate::run::watching::Performance;
-use squall_engine::scenario::Waiver;
+use squall_config::programs::kind_of;
+use squall_engine::scenario::{Roster, Waiver};
 use squall_engine::subject::PlanError;
+use std::collections::BTreeMap;
 
 pub(crate) struct BackgroundSurvey;
 
@@ -49,6 +51,18 @@ impl Standalone for BackgroundSurvey {
     }
 }
 
+/// Adds up the accepted calls of all replicas, by route and by the kind of their server.
+fn sum_by_service(judge: &Judge<'_>, calls: &CallCounts) -> BTreeMap<(String, String), usize> {
+    let (roster, mut sums) = (Roster::new(&judge.plan.cluster, &[]), BTreeMap::new());
+    for (route, servers) in calls {
+        for (server, count) in servers {
+            let kind = roster.find(server).map_or(server.as_str(), |node| kind_of(node, &roster));
+            *sums.entry((route.clone(), kind.to_string())).or_default() += count;
+        }
+    }
+    sums
+}
+
 /// Warns if another service has accepted fewer calls on a route than in the reference. `context`
 /// completes the sentence.
 pub(crate) fn compare_calls(
@@ -58,8 +72,9 @@ pub(crate) fn compare_calls(
     context: &dyn Fn(String) -> String,
     verdict: &mut Verdict,
 ) -> Result<(), PlanError> {
-    for (route, CallCount { server, accepted: expected }) in &reference.calls {
-        let actual = trial.calls.get(route).map_or(0, |count| count.accepted);
+    let accepted = sum_by_service(judge, &trial.calls);
+    for (key @ (route, server), expected) in &sum_by_service(judge, &reference.calls) {
+        let actual = accepted.get(key).copied().unwrap_or_default();
         if actual == *expected || list_idle_shapes(judge)?.is_none_or(|idle| idle.contains(route)) {
             continue;
         }
@@ -67,11 +82,11 @@ pub(crate) fn compare_calls(
             verdict
                 .comparison
                 .notes
-                .push(format!("{server} can get `{route}` again after a fault"));
+                .push(format!("`{server}` can get `{route}` again after a fault"));
             continue;
         }
         let sentence = context(format!(
-            "{server} has accepted `{route}` {actual} times, against {expected} without the fault"
+            "`{server}` has accepted `{route}` {actual} times, against {expected} without the fault"
         ));
         let reason = Reason::Warning(Waiver::MissingCalls);
         let difference = Difference::new(route, actual.to_string(), expected.to_string());

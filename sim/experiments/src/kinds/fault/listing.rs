@@ -1,5 +1,6 @@
 //! Chooses the faults for each step of a request and of its background work, and their order.
 
+use super::caches;
 use crate::data::{
     Disruption, Experiment, Fault, Place, Point, Profiling, Request, Schedule, Survey, Transport,
     hash, is_ignored_pair, is_read,
@@ -18,6 +19,8 @@ const SURVEY_RANK: usize = 2;
 struct Choice {
     place: Place,
     disruption: Disruption,
+    /// Whether the place's broker is killed too.
+    kills_broker: bool,
     /// Whether the place is from the background survey.
     settles: bool,
     /// Orders the faults of a place. Each place gets one fault before any gets a second.
@@ -25,6 +28,10 @@ struct Choice {
 }
 
 impl Choice {
+    fn new(place: &Place, disruption: Disruption, settles: bool, round: usize) -> Choice {
+        Choice { place: place.clone(), disruption, kills_broker: false, settles, round }
+    }
+
     fn pass(&self) -> Pass {
         let is_common = match self.disruption {
             Disruption::Kill
@@ -43,6 +50,7 @@ impl Choice {
             at: self.place.point.clone(),
             disruption: self.disruption,
             repeats,
+            broker: if self.kills_broker { self.place.broker.clone() } else { None },
         })
     }
 }
@@ -57,6 +65,8 @@ fn choose_for_steps(survey: &Survey) -> Vec<Choice> {
         transport: Transport::Other,
         is_background: false,
         can_tear: true,
+        is_ack: false,
+        broker: None,
     };
     let mut choices = Vec::new();
     for place in survey.places.iter().cloned().chain(survey.nodes.iter().map(after_reply)) {
@@ -68,7 +78,7 @@ fn choose_for_steps(survey: &Survey) -> Vec<Choice> {
             (_, Transport::Http | Transport::Grpc) => &[Disruption::Kill, Disruption::Reset],
         };
         for (round, &disruption) in disruptions.iter().enumerate() {
-            choices.push(Choice { place: place.clone(), disruption, settles: false, round });
+            choices.push(Choice::new(&place, disruption, false, round));
         }
     }
     choices
@@ -87,7 +97,8 @@ fn choose_for_calls(survey: &Survey, has_replica: &dyn Fn(&Place) -> bool) -> Ve
         all.push(Disruption::Delay);
         if place.is_background {
             // A kill after any other call equals one before the next.
-            all.extend((index + 1 == survey.places.len()).then_some(Disruption::Kill));
+            let is_last = index + 1 == survey.places.len();
+            all.extend((is_last || place.is_ack).then_some(Disruption::Kill));
             all.push(Disruption::Reset);
             all.extend((place.transport != Transport::Grpc).then_some(Disruption::ResetBefore));
             all.extend(has_replica(place).then_some(Disruption::Pause));
@@ -96,7 +107,11 @@ fn choose_for_calls(survey: &Survey, has_replica: &dyn Fn(&Place) -> bool) -> Ve
             all.extend(has_replica(place).then_some(Disruption::PauseAndSend));
         }
         for (round, disruption) in all.into_iter().enumerate() {
-            choices.push(Choice { place: place.clone(), disruption, settles: true, round });
+            choices.push(Choice::new(place, disruption, true, round));
+        }
+        if place.broker.is_some() {
+            let kill = Choice::new(place, Disruption::KillBefore, true, 1);
+            choices.push(Choice { kills_broker: true, ..kill });
         }
     }
     choices.sort_by_key(|choice| !choice.place.is_background);
@@ -128,14 +143,20 @@ fn plan_request(planning: &Planning, pass: Pass, mut requests: Vec<Request>) -> 
         surveys.push(Entry::new(priority, Experiment { settles: true, ..single }));
     }
     Work::after(surveys, move |planning| match planning.surveyed(&request) {
-        Some(surveyed) if surveyed.request.succeeds => plan_surveyed(planning, pass, &surveyed),
+        Some(surveyed) if surveyed.request.succeeds => {
+            let warm = caches::plan_survey(planning, &request, surveyed.survey);
+            let surveys = Vec::from_iter(warm.map(|survey| Entry::new(pass.faults(0), survey)));
+            vec![Work::after(surveys, move |planning| plan_surveyed(planning, pass, &request))]
+        }
         _ if requests.is_empty() => Vec::new(),
         _ => vec![plan_request(planning, pass, requests)],
     })
 }
 
-/// Returns all faults of a request, in the order in which they run.
-fn choose(planning: &Planning, Surveyed { request, survey, .. }: &Surveyed<'_>) -> Vec<Choice> {
+/// Returns all faults of a request, in the order in which they run. `warm` is its survey with warm
+/// caches, if the faults need those.
+fn choose(planning: &Planning, surveyed: &Surveyed<'_>, warm: Option<&Survey>) -> Vec<Choice> {
+    let Surveyed { request, survey, .. } = surveyed;
     let Planning { config, roster, .. } = planning;
     let can_race = !is_ignored_pair(config, &request.operation, &request.operation);
     let has_replica = |place: &Place| {
@@ -146,14 +167,16 @@ fn choose(planning: &Planning, Surveyed { request, survey, .. }: &Surveyed<'_>) 
     let background = planning.find_survey(request, &Schedule::Background);
     let mut choices = background.map_or(Vec::new(), |calls| choose_for_calls(calls, &has_replica));
     if survey.has_effect() {
-        choices.extend(choose_for_steps(survey));
+        choices.extend(choose_for_steps(warm.unwrap_or(survey)));
     }
     choices.sort_by_key(|choice| (choice.pass(), !choice.place.can_tear, choice.round));
     choices
 }
 
-fn plan_surveyed(planning: &Planning, earliest: Pass, surveyed: &Surveyed<'_>) -> Vec<Work> {
-    let (request, choices) = (&surveyed.request, choose(planning, surveyed));
+fn plan_surveyed(planning: &Planning, earliest: Pass, request: &Request) -> Vec<Work> {
+    let Some(surveyed) = &planning.surveyed(request) else { return Vec::new() };
+    let warm = planning.find_survey(request, &Schedule::Warming).filter(|warm| warm.has_cache);
+    let (request, choices) = (&surveyed.request, choose(planning, surveyed, warm));
     let has_background = choices.iter().any(|choice| choice.place.is_background);
     let tearing = surveyed.survey.places.iter().filter(|place| place.can_tear);
     let is_distributed =
@@ -165,7 +188,10 @@ fn plan_surveyed(planning: &Planning, earliest: Pass, surveyed: &Surveyed<'_>) -
         } else {
             planning.list_reads(&[surveyed])
         };
-        let experiment = planning.new_comparison(requests, Schedule::Survey, reads);
+        let mut experiment = planning.new_comparison(requests, Schedule::Survey, reads);
+        if warm.is_some() {
+            caches::add_warming(planning, surveyed.survey, &mut experiment);
+        }
         // A write of the setup can show which nodes form a cluster, which a deletion cannot.
         let operations = experiment.setup.iter().chain([&request.operation]).cloned().collect();
         let new_work = has_background.then_some(Profiling { operations });
@@ -213,6 +239,9 @@ pub(super) fn list_variants(
         Disruption::Reset if !failed.settles => Disruption::Kill,
         other => other,
     };
-    choices.retain(|choice| family(choice.disruption) == family(fault.disruption));
+    choices.retain(|choice| {
+        family(choice.disruption) == family(fault.disruption)
+            && choice.kills_broker == fault.broker.is_some()
+    });
     choices.iter().map(|choice| failed.with_schedule(choice.to_schedule(fault.repeats))).collect()
 }

@@ -1,8 +1,11 @@
 //! Disturbs a request, or the background work that it causes, with one fault at one point.
 
 pub(crate) mod background;
+pub(crate) mod caches;
 pub(crate) mod listing;
 pub(crate) mod lost_setup;
+mod messages;
+mod partial;
 mod resumption;
 pub(crate) mod rules;
 
@@ -51,6 +54,9 @@ impl Fault {
             Disruption::KillBefore => {
                 caller.system.apply(Action::Discard);
                 caller.system.apply(Action::Restart(node));
+                if let Some(broker) = &self.broker {
+                    caller.system.apply(Action::Restart(broker));
+                }
             }
             Disruption::ResetBefore => caller.system.apply(Action::Discard),
             Disruption::Refuse => caller.system.apply(Action::Refuse),
@@ -95,6 +101,9 @@ impl Kind for Fault {
         if self.disruption.discards_call() {
             steps.iter_mut().filter(|step| step.is_reached).for_each(|step| step.call = None);
         }
+        if let Some(node) = &reached {
+            messages::await_acknowledgements(caller, node, &mut steps);
+        }
         if self.repeats {
             replies[0] = repeat(caller, &calls[0], replies[0].clone());
         }
@@ -107,8 +116,8 @@ impl Kind for Fault {
         } else {
             Allowed::new(vec![Vec::new(), clients], trial)
         };
-        if let (Disruption::Kill | Disruption::KillBefore, Some(node)) =
-            (self.disruption, &trial.reached)
+        if let Some(node) = &trial.reached
+            && self.disruption.is_kill()
         {
             allowed.variation = Variation::Restarted(node.clone());
         }
@@ -124,13 +133,14 @@ impl Kind for Fault {
         if judge.reading == Reading::Early {
             judge.skip_work_in_progress()?;
         }
-        let nearest = judge.find_nearest(allowed, trial)?;
-        if nearest.as_ref().is_none_or(|nearest| nearest.differences.is_empty()) {
-            return Ok(nearest);
+        let mut nearest = judge.find_nearest(allowed, trial)?;
+        if nearest.as_ref().is_some_and(|nearest| !nearest.differences.is_empty()) {
+            // The run without a request has the ids of what the request deletes.
+            judge.learn(&[], &Variation::Twice)?;
+            nearest = judge.find_nearest(allowed, trial)?;
         }
-        // The run without a request has the ids of what the request deletes.
-        judge.learn(&[], &Variation::Twice)?;
-        judge.find_nearest(allowed, trial)
+        // Stale reads can equal the run without a request.
+        Ok(caches::find_stale(self, judge, trial)?.or(nearest))
     }
 
     fn classify(
@@ -162,7 +172,10 @@ impl Kind for Fault {
         let text = match self.disruption {
             Disruption::Kill => format!("{node} was killed {side} {call}"),
             Disruption::Reset => format!("{node} lost its connection {side} {call}"),
-            Disruption::KillBefore => format!("{node} was killed before {call}"),
+            Disruption::KillBefore => match &self.broker {
+                Some(broker) => format!("{node} was killed before {call}, and so was {broker}"),
+                None => format!("{node} was killed before {call}"),
+            },
             Disruption::ResetBefore => format!("{node} lost its connection before {call} arrived"),
             Disruption::Refuse => {
                 format!("{node} got status 503 for {call}, which {server} never saw")

@@ -1,6 +1,7 @@
 //! Decides what the result of a fault means. The guide has these rules as a table, in this order.
 
-use super::{background, lost_setup, resumption};
+use super::partial::{self, PARTIAL_EFFECT};
+use super::{background, caches, lost_setup, resumption};
 use crate::compare::differences::{Change, Difference, compare};
 use crate::compare::judge::{Judge, Nearest, Reading};
 use crate::compare::resource::{self, Resource};
@@ -15,7 +16,6 @@ pub(crate) const WRITE_LOST: Reason = Reason::Violation("write-lost");
 pub(crate) const STUCK: Reason = Reason::Violation("stuck");
 const APPLIED_TWICE: Reason = Reason::Violation("applied-twice");
 const NOT_IDEMPOTENT: Reason = Reason::Violation("not-idempotent");
-const OTHER: Reason = Reason::Warning(Waiver::PartialEffect);
 
 /// A trial with one request, and the reference from which it differs.
 struct Case<'a> {
@@ -217,23 +217,32 @@ pub(super) fn classify(
     nearest: &mut Nearest,
 ) -> Result<Reason, PlanError> {
     if fault.disruption == Disruption::PauseAndSend {
-        return Ok(OTHER);
+        return Ok(PARTIAL_EFFECT);
     }
     let case = Case { fault, judge, trial, nearest };
-    let Some((rule, differences)) = case.apply_rules()? else { return Ok(OTHER) };
+    let Some((rule, differences)) = case.apply_rules()? else {
+        if nearest.is_stale {
+            return caches::classify(judge, nearest);
+        }
+        return partial::classify(fault, judge, trial, nearest);
+    };
     let has_released_name = judge.reading != Reading::Late && case.find_wrong_resource()?.is_some();
     let reason = if has_released_name { WRITE_LOST } else { rule };
+    if !nearest.differences[0].is_among(&differences[..1]) {
+        // The remark about a cache is about another field.
+        nearest.remark = None;
+    }
     nearest.differences = differences;
     let operation = &judge.config.operations[&judge.experiment.requests[0].operation];
     let is_declared = !operation.derived && operation.read_back.is_some();
-    let is_kill = matches!(fault.disruption, Disruption::Kill | Disruption::KillBefore);
+    let is_kill = fault.disruption.is_kill();
     if rule == WRITE_LOST && is_kill && !is_declared && new_work::is_replicated(judge)? {
         return Ok(Reason::Warning(Waiver::UnreplicatedWrite));
     } else if rule == APPLIED_TWICE {
-        nearest.remark = Some("Sending A twice has this result.".to_string());
+        nearest.add_remark("Sending A twice has this result.");
     } else if rule != NOT_IDEMPOTENT {
         let delay = recovery::wait_for_reads(judge, nearest)?;
-        nearest.remark = Some(delay.describe());
+        nearest.add_remark(&delay.describe());
         return Ok(delay.to_reason(reason));
     }
     Ok(reason)
@@ -247,10 +256,32 @@ pub(super) fn review(
     nearest: &Nearest,
     verdict: &mut Verdict,
 ) -> Result<(), PlanError> {
-    let is_decided = verdict.failure.as_ref().is_some_and(|failure| failure.reason != OTHER);
-    if trial.reached.is_none() || is_decided {
-        return Ok(());
+    match verdict.failure.as_ref().map(|failure| failure.reason) {
+        _ if trial.reached.is_none() => {}
+        None | Some(PARTIAL_EFFECT) => review_later_work(fault, judge, trial, nearest, verdict)?,
+        // Data that recovers hides no other violation.
+        Some(Reason::Warning(code @ (Waiver::SlowRecovery | Waiver::StaleRead)))
+            if !judge.fails_with(code) =>
+        {
+            let mut reviewed = verdict.clone();
+            review_later_work(fault, judge, trial, nearest, &mut reviewed)?;
+            if reviewed.is_violation() {
+                *verdict = reviewed;
+            }
+        }
+        Some(_) => {}
     }
+    Ok(())
+}
+
+/// Judges the repeated write, the calls to other services, and the rounds of new work.
+fn review_later_work(
+    fault: &Fault,
+    judge: &Judge<'_>,
+    trial: &Trial,
+    nearest: &Nearest,
+    verdict: &mut Verdict,
+) -> Result<(), PlanError> {
     let context = |problem: String| {
         let cause = fault.describe(&judge.experiment, trial).unwrap_or_default();
         format!("{}, and {problem}. {cause}", describe_replies(trial))
@@ -269,8 +300,9 @@ pub(super) fn review(
         let sentence = context(later.describe_failure());
         return recovery::report_request(judge, 0, later, sentence, verdict);
     }
-    let is_denied = verdict.failure.is_some() && judge.denies(Waiver::PartialEffect);
-    if !is_denied && !fault.repeats && trial.replies.values().all(|reply| reply.is_success()) {
+    let counts_calls = verdict.failure.is_none()
+        || judge.fails_with(Waiver::MissingCalls) && !judge.fails_with(Waiver::PartialEffect);
+    if counts_calls && !fault.repeats && trial.replies.values().all(|reply| reply.is_success()) {
         background::compare_calls(judge, trial, &nearest.reference, &context, verdict)?;
     }
     resumption::review_new_work(fault, judge, &judge.experiment, trial, verdict)

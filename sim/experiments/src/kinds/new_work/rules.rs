@@ -214,10 +214,7 @@ pub(crate) fn judge_experiment(
             None if judge.defers_confirmation => Confirmation::Deferred,
             None => Confirmation::Run(&confirm),
         },
-        rank: &|code| {
-            let is_recorded = judge.recorded_reason.as_deref() == Some(code.name());
-            rank_warning(judge.denies(code) || is_recorded, judge.allows(code))
-        },
+        rank: &|code| rank_warning(judge.fails_with(code), judge.allows(code)),
     };
     let decision = case.decide(verdict)?;
     if decision.delays.iter().any(|delay| matches!(delay, Delay::Deferred)) {
