@@ -121,6 +121,19 @@ fn each_write_gets_a_fault_before_any_gets_a_second_and_workers_come_first() {
 }
 
 #[test]
+fn faults_do_not_wait_for_the_surveys_of_a_large_api() {
+    let mut service = Service::new(&[INCREMENT], SHOW_COUNT);
+    for name in ["a", "b", "c", "d", "e", "f", "g", "h", "i"] {
+        service = service.with(name, json!({ "http": format!("POST /{name}") }), &[INCREMENT]);
+    }
+    service.config["compare"]["ignore"] = json!(["*+*"]);
+    let (_, tried) = run_first_pass(&service);
+    let first_fault = tried.iter().position(|experiment| kind_of(experiment) == "faults");
+    let last_survey = tried.iter().rposition(|experiment| kind_of(experiment) == "surveys");
+    assert!(first_fault.unwrap() < last_survey.unwrap(), "{first_fault:?}, {last_survey:?}");
+}
+
+#[test]
 fn faults_get_their_share_of_the_first_pass_and_long_runs_follow_it() {
     let (search, tried) = run_first_pass(&service());
     let mut kinds = Vec::from_iter(tried.iter().map(kind_of));

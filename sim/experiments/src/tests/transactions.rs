@@ -1,9 +1,10 @@
 //! Transcripts for half transactions, lost amounts and stale caches.
 
 use super::revised::verdict;
-use super::search::{kind_of, run_first_pass};
+use super::search::{kind_of, run, run_first_pass, start};
 use super::services::{Data, Service, Statement, statement};
 use super::transcript::{experiment, format_verdict, kill};
+use crate::{Experiment, History, Selection};
 use expect_test::expect;
 use serde_json::{Value, json};
 use squall_engine::units::Span;
@@ -113,21 +114,32 @@ fn old_value_of_a_write_that_had_no_effect_is_not_stale() {
     }
 }
 
+fn run_all(service: &Service) -> Vec<Experiment> {
+    run(&mut start(service, Selection::default(), History::default()), service, 1, usize::MAX)
+}
+
 #[test]
-fn faults_are_warmed_only_if_a_cache_responds() {
-    let list_warming = |service: &Service| {
-        let (_, mut tried) = run_first_pass(service);
-        tried.retain(|experiment| kind_of(experiment) == "faults");
-        tried[0].warming.clone()
+fn faults_are_warmed_if_a_cache_responds_and_at_once_with_a_third_node() {
+    let has_warm_fault = |tried: &[Experiment]| {
+        tried
+            .iter()
+            .any(|experiment| kind_of(experiment) == "faults" && experiment.warming == ["read"])
     };
-    assert_eq!(list_warming(&cached::<86_400>(&[UPDATE, INVALIDATE])), ["read"]);
-    assert!(list_warming(&Service::new(&[DEBIT, CREDIT], show_balances::<86_400>())).is_empty());
+    assert!(!has_warm_fault(&run_all(&Service::new(&[DEBIT, CREDIT], show_balances::<86_400>()))));
+    let mut service = cached::<86_400>(&[UPDATE, INVALIDATE]);
+    assert!(has_warm_fault(&run_all(&service)));
+    let in_first_pass = [1, 3].map(|replicas| {
+        service.replicas = replicas;
+        let (_, tried) = run_first_pass(&service);
+        has_warm_fault(&tried)
+    });
+    assert_eq!(in_first_pass, [false, true]);
 }
 
 #[test]
 fn read_that_is_stale_without_a_fault_warns_with_its_time() {
     let service = cached::<100>(&[UPDATE]);
-    let (_, tried) = run_first_pass(&service);
+    let tried = run_all(&service);
     let survey = tried.iter().find(|experiment| !experiment.warming.is_empty()).unwrap();
     let verdict = format_verdict(&service.judge(&survey.to_plan(&service.plan())));
     expect![[r#"

@@ -6,7 +6,7 @@ use crate::data::{
     hash, is_ignored_pair, is_read,
 };
 use crate::kinds::planning::{Planning, Surveyed};
-use crate::kinds::work::{Entry, Pass, SharedResult, Work};
+use crate::kinds::work::{Entry, Pass, Priority, SharedResult, Work};
 use serde_json::json;
 use squall_config::programs::{initial_nodes_of, kind_of};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +14,11 @@ use std::sync::Arc;
 
 /// The surveys come after the first faults of distributed requests, and before all others.
 const SURVEY_RANK: usize = 2;
+/// Each write beyond this many is surveyed only after the earlier ones have had a fault. Otherwise
+/// the surveys of a large API would use up the time.
+const EARLY_WRITES: usize = 8;
+/// The [`Request::values`] of a fault that is repeated with warm caches, and needs its own identity.
+const WARM_VALUES: u8 = 3;
 
 /// A fault for one place.
 struct Choice {
@@ -120,22 +125,24 @@ fn choose_for_calls(survey: &Survey, has_replica: &dyn Fn(&Place) -> bool) -> Ve
 
 pub(crate) fn plan(planning: &Planning) -> Vec<Work> {
     let mut work = Vec::new();
-    for name in planning.writes.iter().filter(|name| !is_read(&planning.config, name)) {
+    let writes = planning.writes.iter().filter(|name| !is_read(&planning.config, name));
+    for (index, name) in writes.enumerate() {
+        let rank = SURVEY_RANK + usize::from(index >= EARLY_WRITES);
         let mut valid = planning.list_valid(name);
         valid.sort_by_key(|request| !request.is_typical(&planning.config));
-        work.push(plan_request(planning, Pass::First, valid.clone()));
+        work.push(plan_request(planning, Pass::First.faults(rank), valid.clone()));
         for request in &valid[1..] {
             let pass =
                 if request.field(&planning.config) <= Some(0) { Pass::Second } else { Pass::Last };
-            work.push(plan_request(planning, pass, vec![request.clone()]));
+            work.push(plan_request(planning, pass.faults(SURVEY_RANK), vec![request.clone()]));
         }
     }
     work
 }
 
-/// Plans the faults of the first of `requests` that succeeds alone.
-fn plan_request(planning: &Planning, pass: Pass, mut requests: Vec<Request>) -> Work {
-    let (request, priority) = (requests.remove(0), pass.faults(SURVEY_RANK));
+/// Plans the faults of the first of `requests` that succeeds alone. `priority` is that of its surveys.
+fn plan_request(planning: &Planning, priority: Priority, mut requests: Vec<Request>) -> Work {
+    let (request, pass) = (requests.remove(0), priority.pass);
     let mut surveys = planning.list_surveys(priority, std::slice::from_ref(&request));
     if pass != Pass::Last && !request.swaps && planning.roster.node_count() > 1 {
         let single =
@@ -143,14 +150,35 @@ fn plan_request(planning: &Planning, pass: Pass, mut requests: Vec<Request>) -> 
         surveys.push(Entry::new(priority, Experiment { settles: true, ..single }));
     }
     Work::after(surveys, move |planning| match planning.surveyed(&request) {
-        Some(surveyed) if surveyed.request.succeeds => {
-            let warm = caches::plan_survey(planning, &request, surveyed.survey);
-            let surveys = Vec::from_iter(warm.map(|survey| Entry::new(pass.faults(0), survey)));
-            vec![Work::after(surveys, move |planning| plan_surveyed(planning, pass, &request))]
-        }
+        Some(surveyed) if surveyed.request.succeeds => plan_warming(planning, pass, &surveyed),
         _ if requests.is_empty() => Vec::new(),
-        _ => vec![plan_request(planning, pass, requests)],
+        _ => vec![plan_request(planning, priority, requests)],
     })
+}
+
+/// Plans the survey with warm caches, and the faults. Unless the system has a third node, which may
+/// be a cache, those do not wait for that survey, and a later pass repeats them if they need it.
+fn plan_warming(planning: &Planning, pass: Pass, surveyed: &Surveyed<'_>) -> Vec<Work> {
+    let request = surveyed.request.clone();
+    let Some(survey) = caches::plan_survey(planning, &request, surveyed.survey) else {
+        return plan_surveyed(planning, pass, &request, None);
+    };
+    if planning.roster.node_count() > 2 {
+        return vec![Work::after(vec![Entry::new(pass.faults(0), survey)], move |planning| {
+            plan_surveyed(planning, pass, &request, find_warm_survey(planning, &request))
+        })];
+    }
+    let mut work = plan_surveyed(planning, pass, &request, None);
+    let (later, request) = (pass.max(Pass::Second), Request { values: WARM_VALUES, ..request });
+    work.push(Work::after(vec![Entry::new(later.faults(SURVEY_RANK), survey)], move |planning| {
+        let warm = find_warm_survey(planning, &request);
+        warm.map_or(Vec::new(), |warm| plan_surveyed(planning, later, &request, Some(warm)))
+    }));
+    work
+}
+
+fn find_warm_survey<'p>(planning: &'p Planning, request: &Request) -> Option<&'p Survey> {
+    planning.find_survey(request, &Schedule::Warming).filter(|survey| survey.has_cache)
 }
 
 /// Returns all faults of a request, in the order in which they run. `warm` is its survey with warm
@@ -173,9 +201,13 @@ fn choose(planning: &Planning, surveyed: &Surveyed<'_>, warm: Option<&Survey>) -
     choices
 }
 
-fn plan_surveyed(planning: &Planning, earliest: Pass, request: &Request) -> Vec<Work> {
+fn plan_surveyed(
+    planning: &Planning,
+    earliest: Pass,
+    request: &Request,
+    warm: Option<&Survey>,
+) -> Vec<Work> {
     let Some(surveyed) = &planning.surveyed(request) else { return Vec::new() };
-    let warm = planning.find_survey(request, &Schedule::Warming).filter(|warm| warm.has_cache);
     let (request, choices) = (&surveyed.request, choose(planning, surveyed, warm));
     let has_background = choices.iter().any(|choice| choice.place.is_background);
     let tearing = surveyed.survey.places.iter().filter(|place| place.can_tear);
