@@ -184,6 +184,7 @@ fn outage_trials() -> impl IntoIterator<Item = Trial> {
         outages::seed_ends_with_concurrent_writes_that_must_settle,
         outages::members_must_agree_but_may_be_stale_or_lose_their_memory,
         outages::leader_may_change_but_some_member_must_accept_writes,
+        outages::cluster_is_recognised_by_a_write_that_sends_only_constants,
         outages::race_uses_two_members,
     ]
 }

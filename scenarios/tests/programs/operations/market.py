@@ -14,6 +14,8 @@ class Market(BaseHTTPRequestHandler):
     def route(self, body: dict[str, Any]) -> tuple[int, dict[str, str]]:
         if self.path == "/login" and body.get("password") == "open-sesame":
             return 200, {"token": f"signed-{os.urandom(8).hex()}"}
+        if self.path == "/broken":
+            return 502, {}
         if not self.headers.get("Authorization", "").startswith("Bearer signed-"):
             return 401, {}
         new = os.urandom(8).hex()

@@ -171,7 +171,7 @@ pub(crate) fn probe_that_stops_working_without_the_outage_has_an_unknown_recover
     let [failures, _] = run_outages(&project, "--set config.compare.outage=150s");
     assert!(!json!(failures).to_string().contains("for 150s"), "{failures:#?}");
     let impact = read_impact(&project);
-    assert_eq!(impact["unchecked"], json!(["POST api/items"]), "{impact}");
+    assert_eq!(impact["unchecked"], json!(["POST-api-80-items"]), "{impact}");
     assert!(impact["recovered_within"].is_string(), "{impact}");
 }
 
@@ -191,6 +191,7 @@ pub(crate) fn members_must_agree_but_may_be_stale_or_lose_their_memory() {
     find(&warnings, "workload/stale-read", &["was cut off from"]);
     find(&warnings, "workload/unreplicated-write", &[]);
     let notes = read_result(&volatile, "squall-out")["notes"].to_string();
+    assert!(!notes.contains("is not checked"), "{notes}");
     assert!(notes.contains("`api+other` is a cluster: all members show a write in get"), "{notes}");
     let [failures, _] = run_outages(&project("cluster", "no-repair", &[NOTES, OPERATIONS]), "");
     find(&failures, "workload/replicas-differ", &["status 404", "on other1", "still so 20m later"]);
@@ -203,13 +204,25 @@ pub(crate) fn leader_may_change_but_some_member_must_accept_writes() {
     find(&failures, "workload/still-fails", &["0 of 2 members accept it, against 1"]);
 }
 
+pub(crate) fn cluster_is_recognised_by_a_write_that_sends_only_constants() {
+    let (settings, _) = OPERATIONS.split_once("config.operations").expect("has operations");
+    let constants = "config.operations.list.http = 'GET /items'
+        config.operations.add = { http = 'POST /items/{name}', args.name.choice = ['tea'] }";
+    let project = project("constants", "one-leader", &[NOTES, settings, constants]);
+    let [failures, _] = run_outages(&project, "");
+    assert_outages_pass(&failures);
+    let notes = read_result(&project, "squall-out")["notes"].to_string();
+    assert!(notes.contains("is a cluster: all members show a write in list"), "{notes}");
+}
+
 pub(crate) fn race_uses_two_members() {
     let claim =
         "config.operations.claim = { http = 'PATCH /items/{id}', args.id.result = 'add/id' }";
     let project = project("claims", "none", &[NOTES, OPERATIONS, claim]);
-    let has_race = |summary: &Value| summary["groups"].to_string().contains("no-serial-order");
-    let [failures, _] = run_until(&project, "--only claim --only get", &has_race);
-    let repro = find(&failures, "workload/no-serial-order", &["status 200 and status 200"]);
+    let text = "Both requests succeeded, although in sequence one fails";
+    let has_race = |summary: &Value| summary["test"]["warnings"].to_string().contains(text);
+    let [_, warnings] = run_until(&project, "", &has_race);
+    let repro = find(&warnings, "workload/unreplicated-write", &[text]);
     let requests = &read_json(&project, &repro)["plan"]["config"]["experiment"]["requests"];
     assert!(requests.to_string().contains(r#""node":"other1""#), "{requests}");
 }

@@ -143,15 +143,17 @@ def member(method: str, note: str, _: socket.socket) -> Response:
         return 503, {}
     if method == "OPTIONS":
         return 200, notes
+    if method == "GET" and note == "items":
+        return 200, sorted(notes)
     if method == "GET":
         fields = {"id": note, "member": socket.gethostname(), "claimed": f"{note}-claimed" in notes}
         return (200, fields) if note in notes else (404, {})
     if method == "POST":
-        note = f"0{os.urandom(4).hex()}"
+        note = f"0{os.urandom(4).hex()}" if note == "items" else note
         for peer in PEERS:
             start_new_thread(spread, (note, peer))
     store(note)
-    return 200, {"id": note}
+    return 200, {"id": note, "member": socket.gethostname()}
 
 
 def repair() -> None:

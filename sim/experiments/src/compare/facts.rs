@@ -212,10 +212,17 @@ impl Expectation {
         unsettled
     }
 
-    /// Returns the worst difference of a read's facts from the settled ones, and its field.
-    pub(crate) fn find_harm(&self, operation: &str, facts: &Facts) -> Option<(Harm, String)> {
-        let mut harms = Vec::new();
-        for (field, actual) in self.list_unsettled(facts) {
+    /// Returns the worst difference of a read's facts from the settled ones, and its field. Other
+    /// members than the writer have fields of their own, such as their ids.
+    pub(crate) fn find_harm(
+        &self,
+        operation: &str,
+        facts: &Facts,
+        is_at_writer: bool,
+    ) -> Option<(Harm, String)> {
+        let (mut harms, mut unsettled) = (Vec::new(), self.list_unsettled(facts));
+        unsettled.retain(|field, _| is_at_writer || self.agreed.contains(field));
+        for (field, actual) in unsettled {
             let is_among =
                 |known: &Facts| known.get(&field).is_some_and(|known| !known.is_disjoint(&actual));
             let literals = list_literals(Some(&actual));
@@ -287,8 +294,9 @@ mod tests {
         let settled = intersect(&[order(7, "done", 2), order(8, "done", 2)], &Masks::default());
         let mut expected = Expectation { settled, ..Expectation::default() };
         expected.transient = expected.list_unsettled(&order(7, "pending", 2));
-        let harms = ["done", "pending", "failed"]
-            .map(|state| expected.find_harm("get", &order(9, state, 3)).map(|(harm, _)| harm));
+        let harms = ["done", "pending", "failed"].map(|state| {
+            expected.find_harm("get", &order(9, state, 3), true).map(|(harm, _)| harm)
+        });
         assert_eq!(harms, [None, Some(Harm::Stuck), Some(Harm::OtherValue)]);
     }
 }

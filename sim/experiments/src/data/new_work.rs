@@ -65,6 +65,8 @@ pub(crate) struct Probe {
     pub(crate) members: Vec<Member>,
     pub(crate) acceptance: Acceptance,
     pub(crate) reads: BTreeMap<ReadKey, Expectation>,
+    /// The read in which all members have shown a constant write, if no other write shows at them.
+    pub(crate) shared_constant: Option<String>,
 }
 
 impl Probe {
@@ -73,7 +75,7 @@ impl Probe {
     }
 
     pub(crate) fn is_shared(&self) -> bool {
-        self.reads.values().any(|read| read.is_shared)
+        self.shared_constant.is_some() || self.reads.values().any(|read| read.is_shared)
     }
 }
 

@@ -3,7 +3,7 @@
 use super::rounds::{COPIES, list_ages};
 use super::sending::{Attempt, Views};
 use super::symptoms::count_accepting;
-use super::{selection, topology};
+use super::{constants, selection, topology};
 use crate::compare::facts::{intersect, list_literals};
 use crate::compare::judge::Judge;
 use crate::compare::masks::Masks;
@@ -168,8 +168,14 @@ impl Standalone for Profiling {
         let config = script.caller.config;
         let login = record_steps(script, &|script| _ = script.caller.log_in(SESSION));
         let idle = record_steps(script, &|script| script.caller.wait(follow_time(config)));
+        let initial = constants::read_initial(script);
         let groups = selection::choose_groups(script, &self.operations, &idle);
-        let drafts = selection::list_probes(script, groups);
+        let mut drafts = selection::list_probes(script, groups);
+        if !drafts.iter().any(Probe::is_shared)
+            && let Some((read, members)) = constants::find_cluster(script, &initial)
+        {
+            drafts.iter_mut().for_each(|draft| draft.join_cluster(&read, &members));
+        }
 
         // Other writes and some time separate the two late reads, so totals and clocks differ.
         let mut first = Sample::take(script, &drafts);

@@ -3,6 +3,7 @@
 //! A control learns a [`WorkProfile`] before the run. The run then sends rounds of concurrent
 //! probes until one matches. Its symptoms count if an equally concurrent control lacks them.
 
+mod constants;
 pub(crate) mod learning;
 pub(crate) mod rounds;
 pub(crate) mod rules;

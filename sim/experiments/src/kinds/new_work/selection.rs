@@ -98,7 +98,7 @@ fn draft_probe(script: &Script<'_, '_>, group: Group) -> Probe {
         }
     }
     let members = list_candidates(script.caller, operation);
-    Probe { group, members, acceptance: Default::default(), reads }
+    Probe { group, members, acceptance: Default::default(), reads, shared_constant: None }
 }
 
 /// Counts the contents of `facts` that `earlier` lacks.

@@ -141,7 +141,7 @@ impl Attempt<'_> {
             return None;
         }
         let read = &self.probe.reads[key];
-        let (harm, field) = read.find_harm(&key.operation, &view.facts)?;
+        let (harm, field) = read.find_harm(&key.operation, &view.facts, member == self.member)?;
         let mut evidence =
             self.describe_view(&field, member, view, describe(read.settled.get(&field)));
         evidence.text += &format!(", where the run without the fault has {}", evidence.expected);

@@ -36,6 +36,7 @@ fn describe_profile(profile: &WorkProfile) -> Vec<String> {
         for probe in
             probes.filter(|probe| profile.topology.name_service(&probe.members[0].node) == cluster)
         {
+            shared.extend(probe.shared_constant.as_deref());
             for (key, read) in &probe.reads {
                 let reads = if read.is_shared { &mut shared } else { &mut local };
                 reads.insert(key.operation.as_str());
