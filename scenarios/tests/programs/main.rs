@@ -141,6 +141,7 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         api::read_back_waits_for_a_value_in_a_shared_session,
         background::job_of_a_killed_worker_is_stuck,
         background::faults_of_dependencies_and_clients_show_their_bugs,
+        background::denied_missing_call_fails_although_a_read_shows_it_too,
         background::paused_replica_writes_after_the_other,
         background::rows_show_a_lost_update_that_no_read_does,
         comparisons::pairs_find_a_lost_update_whose_fix_verifies,

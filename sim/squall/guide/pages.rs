@@ -33,7 +33,7 @@ pages! {
         operations "operations": "check the results of an HTTP API"
         recovery "recovery": "check that a service recovers, without test code"
         outages "outages": "take each dependency and each member of a cluster away"
-        transactions "transactions": "find half transactions, stale caches, and lost or repeated messages"
+        transactions "transactions": "find half transactions, stale caches and lost messages"
         rollouts "rollouts": "test a deployment and its rollback under traffic"
         compose "compose": "change the settings and faults of a Compose project"
         images "images": "container images, their users and their volumes"

@@ -29,12 +29,18 @@ pub(crate) fn job_of_a_killed_worker_is_stuck() {
 pub(crate) fn faults_of_dependencies_and_clients_show_their_bugs() {
     for (write, code, texts) in [
         ("/pay", 1, ["workload/applied-twice", "shop1 got the response late"]),
-        ("/mail", 0, ["missing-calls", "shop1 got status 503 for `POST /mail/1`"]),
+        ("/mail", 0, ["partial-effect", "shop1 got status 503 for `POST /mail/1`"]),
         ("/book", 1, ["workload/still-fails", "A's client hung up"]),
     ] {
         let sweep = format!("{PAIRS} {NO_PAIRS} --stop-after 1");
         faulty("dependencies", write).expect(&sweep, code, &texts);
     }
+}
+
+pub(crate) fn denied_missing_call_fails_although_a_read_shows_it_too() {
+    let sweep = format!("{PAIRS} {NO_PAIRS} --stop-after 1 --set checks.deny=['missing-calls']");
+    let texts = ["workload/missing-calls", "`store` has accepted `POST /mail/*` 0 times"];
+    faulty("missing-calls", "/mail").expect(&sweep, 1, &texts);
 }
 
 pub(crate) fn paused_replica_writes_after_the_other() {

@@ -2,6 +2,7 @@
 
 import json
 import os
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.request import urlopen
@@ -22,6 +23,9 @@ class Market(BaseHTTPRequestHandler):
         match self.path.split("/")[1:]:
             case ["products"]:
                 hooks[new] = []
+                if "NOTIFIES" in os.environ:
+                    with suppress(OSError):
+                        urlopen("http://accounts:8080/broken", b"")
             case ["products", product, "hooks"] if product in hooks:
                 hooks[product].append(body["url"])
             case ["products", product, "orders"] if product in hooks:

@@ -223,6 +223,7 @@ pub(crate) fn race_uses_two_members() {
     let has_race = |summary: &Value| summary["test"]["warnings"].to_string().contains(text);
     let [_, warnings] = run_until(&project, "", &has_race);
     let repro = find(&warnings, "workload/unreplicated-write", &[text]);
+    let repro = repro.replace("squall-out", "squall-out/warnings");
     let requests = &read_json(&project, &repro)["plan"]["config"]["experiment"]["requests"];
     assert!(requests.to_string().contains(r#""node":"other1""#), "{requests}");
 }

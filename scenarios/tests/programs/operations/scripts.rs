@@ -107,15 +107,14 @@ pub(crate) fn test_begins_with_failing_writes_and_lists_what_it_has_not_reached(
 }
 
 pub(crate) fn used_up_seat_causes_no_warning() {
-    let scenario = SCENARIO.replace("'2s'", "'12s', calm = '10s'");
-    let project = market("script-seat", &scenario);
+    let project = market("script-seat", &SCENARIO.replace("'2s'", "'12s', calm = '10s'"));
     write(&project, "flow.sh", &FLOW.replace("products/5f3a9c01/orders", "seat"));
     let texts = ["succeed once per run: post-seat"];
     let output = project.expect("run it.toml --api flow.sh --seed 1", 0, &texts);
     assert!(!output.contains("stops-succeeding") && !output.contains("failed every"), "{output}");
-    let other_route = format!("checks.requests = ['POST shop:8080/broken']\n{scenario}");
-    write(&project, "it.toml", &other_route.replace("SERVER", SERVER));
-    project.expect("run it.toml --api flow.sh --seed 1", 0, &["failed every `POST /broken`"]);
+    let notifies = "--set config.programs.shop.environment.NOTIFIES=yes";
+    let run = format!("run it.toml --api flow.sh --seed 1 {notifies}");
+    project.expect(&run, 0, &["accounts1:8080 failed every `POST /broken`"]);
 }
 
 pub(crate) fn doctor_accepts_a_scenario_with_only_a_login() {

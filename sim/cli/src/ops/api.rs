@@ -60,6 +60,8 @@ fn format_config(prefix: &str, mut config: Value) -> String {
 pub(crate) struct TrialLimit<'a> {
     /// Whether to stop after the current step, which loses no progress.
     pub(crate) is_due: &'a dyn Fn() -> bool,
+    /// The time of the console's clock from which a new trial leaves its guesses to the next one.
+    pub(crate) postpones_at: Duration,
     /// Cancelling this job abandons the current boot with its steps.
     pub(crate) job: &'a Job,
 }
@@ -85,6 +87,70 @@ pub(crate) fn add_operations(
     complete.ok_or_else(|| document.error_at(&["config", "api"], message.to_string()))
 }
 
+/// Shows the steps of a trial, and ends it at its limit.
+struct ProgressReporter<'a, 'c> {
+    limit: Option<TrialLimit<'a>>,
+    console: &'a mut Console<'c>,
+    last_line: Duration,
+    has_booted: bool,
+    /// Whether this command has seen the first step. One that continues a trial postpones nothing.
+    may_postpone: bool,
+}
+
+impl<'a, 'c> ProgressReporter<'a, 'c> {
+    fn new(limit: Option<TrialLimit<'a>>, console: &'a mut Console<'c>) -> Self {
+        let last_line = (console.clock)();
+        ProgressReporter { limit, console, last_line, has_booted: false, may_postpone: false }
+    }
+
+    /// A `total` of 0 announces a boot.
+    fn on_progress(&mut self, done: usize, total: usize) -> ControlFlow<()> {
+        if total == 0 {
+            if !std::mem::replace(&mut self.has_booted, true) {
+                self.console.eprint_line("api: booting once without faults, to try each operation");
+            }
+            return ControlFlow::Continue(());
+        }
+        let (now, line) = ((self.console.clock)(), format!("api: step {done} of at least {total}"));
+        self.console.show_progress(&line);
+        if !self.console.err_is_terminal && now.saturating_sub(self.last_line) >= PROGRESS_INTERVAL
+        {
+            self.console.eprint_line(&line);
+            self.last_line = now;
+        }
+        self.may_postpone |= done == 1;
+        let must_stop = self.limit.is_some_and(|limit| {
+            (limit.is_due)() || self.may_postpone && now >= limit.postpones_at
+        });
+        if must_stop { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    /// Begins or continues the trial whose stored state is `earlier`.
+    fn run(
+        &mut self,
+        subject: &dyn Subject,
+        document: &Document,
+        earlier: &Value,
+    ) -> Result<Derivation, ScenarioError> {
+        let operations = subject.declared_operations().expect("the caller has checked the subject");
+        let nodes = Roster::new(&document.scenario()?.cluster, &[]).node_names();
+        let handles = RunHandles::default().with_job(self.limit.map(|limit| limit.job));
+        let watchdog = create_hang_watchdog(HANDLER_TIMEOUT);
+        let mut executor =
+            Executor::new(subject, self.console.clock, watchdog).with_handles(&handles);
+        let mut on_progress = |done, total| self.on_progress(done, total);
+        executor.watch(document.name(), nodes, |options| {
+            operations.derive(document, options, earlier, &mut on_progress)
+        })
+    }
+}
+
+fn store(stored: &StoredTrials, document: &Document, state: &Value, console: &mut Console<'_>) {
+    if let Err(problem) = stored.write(document.name(), state) {
+        console.eprint_line(&format!("squall: warning: the trial is not kept: {problem}"));
+    }
+}
+
 /// Like [`add_operations`], but stops at `limit`.
 pub(crate) fn derive(
     subject: &dyn Subject,
@@ -97,33 +163,26 @@ pub(crate) fn derive(
     let is_due = document.has_key(&["config", "api"])
         && !Config::of_document(&document).unwrap_or_default().api.is_empty()
         && derived_part(document.text()).is_empty();
-    let Some(operations) = subject.declared_operations().filter(|_| is_due) else {
+    if !is_due || subject.declared_operations().is_none() {
         return Ok(Derived { document: Some(document), derivation: Derivation::default() });
-    };
-    let nodes = Roster::new(&document.scenario()?.cluster, &[]).node_names();
-    let job = limit.map(|limit| limit.job);
-    let mut executor = Executor::new(subject, console.clock, create_hang_watchdog(HANDLER_TIMEOUT))
-        .with_handles(&RunHandles::default().with_job(job));
+    }
     let stored = out.map(StoredTrials::new);
     let earlier = stored.as_ref().map(|own| own.read(document.name())).unwrap_or_default();
-    let (mut last_line, mut has_booted) = ((console.clock)(), false);
-    let mut on_progress = |done: usize, total: usize| {
-        if !std::mem::replace(&mut has_booted, true) {
-            console.eprint_line("api: booting once without faults, to try each operation");
-            return ControlFlow::Continue(());
-        }
-        let (now, line) = ((console.clock)(), format!("api: step {done} of at least {total}"));
-        console.show_progress(&line);
-        if !console.err_is_terminal && now.saturating_sub(last_line) >= PROGRESS_INTERVAL {
-            console.eprint_line(&line);
-            last_line = now;
-        }
-        let must_stop = limit.is_some_and(|limit| (limit.is_due)());
-        if must_stop { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    };
-    let derivation = executor.watch(document.name(), nodes, |options| {
-        operations.derive(&document, options, &earlier, &mut on_progress)
-    });
+    let mut reporter = ProgressReporter::new(limit, console);
+    let (mut derivation, job) =
+        (reporter.run(subject, &document, &earlier), limit.map(|limit| limit.job));
+    if let (Ok(first_part), Some(stored)) = (&derivation, &stored)
+        && first_part.was_stopped
+        && limit.is_some_and(|limit| !(limit.is_due)())
+    {
+        reporter.console.eprint_line("api: this trial is long, so the next test makes its guesses");
+        store(stored, &document, &first_part.state, reporter.console);
+        let mut state = first_part.state.clone();
+        state["skips_guesses"] = true.into();
+        reporter.may_postpone = false;
+        derivation = reporter.run(subject, &document, &state);
+    }
+    let has_booted = reporter.has_booted;
     console.show_progress("");
     if derivation.is_err() && has_booted && job.is_some_and(Job::is_cancelled) {
         console.eprint_line("api: this boot was abandoned; the trial needs more time to advance");
@@ -137,8 +196,8 @@ pub(crate) fn derive(
             let path = escape_newlines(&stored.path().display().to_string());
             console
                 .eprint_line(&format!("api: reusing the trial in {path}; remove it to try again"));
-        } else if let Err(problem) = stored.write(document.name(), &derivation.state) {
-            console.eprint_line(&format!("squall: warning: the trial is not kept: {problem}"));
+        } else if !derivation.state.is_null() {
+            store(&stored, &document, &derivation.state, console);
         }
     }
     if derivation.was_stopped {

@@ -7,6 +7,7 @@ use super::calls::{DataSet, TrialCaller};
 use super::changes::{Drafting, list_undescribed};
 use super::drafts::Draft;
 use super::fields::{list_slots, require};
+use super::guesses::is_constant_counter;
 use super::links::{Sources, list_addresses};
 use super::names::{id_stem, is_item, noun_of, pattern_of, simplify, suggests_creation};
 use super::producers::Links;
@@ -304,16 +305,44 @@ impl ApiTrial<'_> {
         }
         self.consumption.get_mut().has_met_shortage = false;
         let outcome = self.search(caller, endpoint, &[], data);
+        if !matches!(outcome, Outcome::Success(_)) && self.repair_creation(caller, data)? {
+            self.progress.tried_links.remove(name);
+            self.progress.tasks.push_front(Task::Try(name.clone()));
+            return Ok(());
+        }
         // The trial's earlier requests may have used up a quota, changed a setting, or pushed a new
         // row off the first page of its list.
         let has_failed_setup = !matches!(outcome, Outcome::Success(_))
-            && (caller.has_failed_creation(data) || caller.has_missed_row());
+            && (caller.find_failed_creation(data).is_some() || caller.has_missed_row());
         if (has_failed_setup || self.is_starved(endpoint, &outcome)) && self.may_reboot_for(name) {
             self.progress.tried_links.remove(name);
             self.progress.tasks.push_front(Task::Try(name.clone()));
             return Err(Stop::Reboot);
         }
         self.conclude(caller, endpoint, outcome)
+    }
+
+    /// Looks for another request for a creation that has failed in `data`, if it sends a constant
+    /// such as the id 2. That may have been valid only because of data that is gone.
+    fn repair_creation(
+        &mut self,
+        caller: &mut TrialCaller<'_>,
+        data: DataSet,
+    ) -> Result<bool, Stop> {
+        let Some(failed) = caller.find_failed_creation(data) else { return Ok(false) };
+        let has_counter = failed.declaration(self.config).args.values().any(is_constant_counter);
+        let creation = self.find_endpoint(&failed.operation).filter(|_| has_counter).cloned();
+        let Some(creation) = creation else { return Ok(false) };
+        if self.is_recorded(&creation.name) || !self.progress.repaired.insert(creation.name.clone())
+        {
+            return Ok(false);
+        }
+        let data = caller.new_data_set();
+        let success @ Outcome::Success(_) = self.search(caller, &creation, &[], data) else {
+            return Ok(false);
+        };
+        self.conclude(caller, &creation, success)?;
+        Ok(true)
     }
 
     pub(super) fn may_reboot_for(&mut self, name: &str) -> bool {

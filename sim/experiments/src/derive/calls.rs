@@ -40,13 +40,14 @@ impl TrialCaller<'_> {
         self.records.iter().filter(is_own).map(|record| &record.reply)
     }
 
-    /// Returns true if an operation that has worked before has failed in a data set.
-    pub(super) fn has_failed_creation(&self, DataSet(key): DataSet) -> bool {
-        self.records.iter().any(|CallRecord { call, reply, .. }| {
+    /// Returns the call of an operation that has worked before, and has failed in a data set.
+    pub(super) fn find_failed_creation(&self, DataSet(key): DataSet) -> Option<&Call> {
+        let failed = self.records.iter().find(|CallRecord { call, reply, .. }| {
             let declaration = call.declaration(self.config);
             let is_reliable = declaration.derived && !declaration.expects_errors();
             call.key == key && is_reliable && reply.status > 0 && !reply.is_success()
-        })
+        });
+        failed.map(|record| &record.call)
     }
 
     /// Returns true if a lookup has not found its row.

@@ -159,8 +159,8 @@ impl ApiTrial<'_> {
         false
     }
 
-    /// Returns true if an operation changes a read. Busy programs make the waits for that costly, so
-    /// the likely reads that are yet to be classified share them.
+    /// Returns true if an operation changes a read. Busy programs make the waits for that costly,
+    /// so the likely reads that are yet to be classified share them.
     fn has_effect(&mut self, caller: &mut TrialCaller<'_>, name: &str) -> bool {
         if !self.effects.contains_key(name) {
             let waiting = self.progress.tasks.iter().filter_map(|task| match task {

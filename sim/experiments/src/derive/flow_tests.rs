@@ -106,8 +106,45 @@ fn renamed_routes_and_fields_get_the_same_links() {
 }
 
 #[test]
+fn trial_that_skips_its_guesses_keeps_the_other_operations() {
+    let [users, products, orders, _, _, user, product, ..] = NAMES[1];
+    let links = format!("{user}: {{type: integer}}, {product}: {{type: integer}}");
+    let mut paths = String::new();
+    for (route, fields) in [(users, ""), (products, ""), (orders, &links)] {
+        paths += &format!(" /{route}: {{ post: {} }}\n", with_body(route, fields));
+    }
+    let counts = [false, true].map(|skips_guesses| {
+        Setting { skips_guesses, ..Setting::new(&paths, shop::<1, 5_000>) }.run().operations.len()
+    });
+    assert_eq!(counts, [3, 2]);
+}
+
+#[test]
 fn constant_id_that_works_by_chance_is_linked() {
     check_shop::<1, 1>();
+}
+
+#[test]
+fn creation_loses_an_optional_id_that_stops_existing() {
+    fn serve(state: &mut Value, Request { route, body, .. }: &Request<'_>) -> (u16, Value) {
+        let is_segment_gone = list(state, "notes").as_array().unwrap().len() >= 2;
+        match route {
+            ["POST", "notes"] if is_segment_gone && !body["segment"].is_null() => {
+                reject("no segment")
+            }
+            ["POST", "notes"] => (201, create(state, "notes", json!({}))),
+            ["GET", "notes", id] if !state["notes"][id].is_null() => (200, json!({})),
+            _ => (404, Value::Null),
+        }
+    }
+    let add = with_body("add", "text: {type: string}, segment: {type: integer, example: 2}");
+    let paths =
+        format!(" /notes: {{ post: {add} }}\n /notes/{{id}}: {{ get: {{ operationId: get }} }}");
+    let Tried { operations, report, .. } = Setting::new(&paths, serve).run();
+    assert!(
+        operations.contains_key("get") && !operations["add"].args.contains_key("segment"),
+        "{report}"
+    );
 }
 
 #[test]

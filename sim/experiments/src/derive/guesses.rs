@@ -56,6 +56,11 @@ fn is_counter(value: &Value) -> bool {
     plain_text(value).parse().is_ok_and(|number: u64| (1..=COUNTER_MAX).contains(&number))
 }
 
+/// Returns true for a constant that may be a valid id only by chance.
+pub(super) fn is_constant_counter(argument: &Argument) -> bool {
+    matches!(argument, Argument::Choice(values) if values.iter().all(is_counter))
+}
+
 impl ApiTrial<'_> {
     /// Returns the results that an argument may need. If `has_succeeded`, those are only counters.
     fn list_any_ids(
@@ -105,13 +110,11 @@ impl ApiTrial<'_> {
         for (name, argument) in &request.args {
             let slot = slots.iter().find(|slot| slot.name == *name);
             let scalar = slot.and_then(|slot| slot.scalar());
-            let may_work_by_chance =
-                matches!(argument, Argument::Choice(values) if values.iter().all(is_counter));
             // Only its value tells the type of a recorded argument.
             let sent = if let Argument::Choice(values) = argument { values.first() } else { None };
             if argument.source().is_some()
                 || scalar.is_none() && sent.is_some_and(Value::is_boolean)
-                || has_succeeded && !may_work_by_chance
+                || has_succeeded && !is_constant_counter(argument)
                 || scalar.is_some_and(|scalar| !scalar.may_be_id())
                 || slot.is_some_and(|slot| slot.place == Some(Place::Header))
                 || !self.overrides[&endpoint.name]["args"][name].is_null()

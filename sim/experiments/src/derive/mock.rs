@@ -191,11 +191,19 @@ pub(super) struct Setting<'a> {
     pub(super) config: Value,
     /// Whether the trial is stopped, stored and resumed after each task.
     pub(super) is_interrupted: bool,
+    pub(super) skips_guesses: bool,
 }
 
 impl<'a> Setting<'a> {
     pub(super) fn new(paths: &'a str, handler: Handler) -> Setting<'a> {
-        Setting { paths, recording: Vec::new(), handler, config: json!({}), is_interrupted: false }
+        Setting {
+            paths,
+            recording: Vec::new(),
+            handler,
+            config: json!({}),
+            is_interrupted: false,
+            skips_guesses: false,
+        }
     }
 
     pub(super) fn run(mut self) -> Tried {
@@ -217,6 +225,9 @@ impl<'a> Setting<'a> {
             let mut trial = ApiTrial::new(&config, overrides, directory);
             recording.iter().for_each(|recording| trial.replay(recording, Account::Recorded));
             trial.resume(Deserialize::deserialize(&progress).unwrap());
+            if self.skips_guesses {
+                trial.skip_guesses();
+            }
             let mut mock = Mock {
                 config: &config,
                 description: &description,

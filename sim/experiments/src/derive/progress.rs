@@ -108,6 +108,9 @@ pub struct Progress {
     pub(super) private: Option<Declaration>,
     /// The operations for which the system was booted again, because their setup had failed.
     pub(super) rebooted_for: BTreeSet<String>,
+    /// The creations that got a second search, because they had stopped working.
+    #[serde(default)]
+    pub(super) repaired: BTreeSet<String>,
     /// How each recorded operation is sent.
     #[serde(default)]
     pub(super) attempts: BTreeMap<String, Attempt>,

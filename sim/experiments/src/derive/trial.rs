@@ -68,6 +68,8 @@ pub struct ApiTrial<'a> {
     pub(super) consumption: RefCell<Consumption>,
     /// For the operations that were watched in a group, whether one of their reads has changed.
     pub(super) effects: BTreeMap<String, bool>,
+    /// How many tasks have been left out, or `None` if the trial makes all its guesses.
+    skipped_guesses: Option<usize>,
 }
 
 /// Returns a copy of an update that requires its optional `If-Match`. Two requests with one `ETag`
@@ -104,6 +106,7 @@ impl<'a> ApiTrial<'a> {
             prompt_sources: RefCell::default(),
             consumption: RefCell::default(),
             effects: BTreeMap::new(),
+            skipped_guesses: None,
         }
     }
 
@@ -136,6 +139,15 @@ impl<'a> ApiTrial<'a> {
     /// Continues an earlier trial with the same programs, descriptions and settings.
     pub fn resume(&mut self, progress: Progress) {
         self.progress = progress;
+    }
+
+    /// Leaves out the costly tasks that no verdict needs: guessed links, and setups for more work.
+    pub fn skip_guesses(&mut self) {
+        self.skipped_guesses = Some(0);
+    }
+
+    pub fn has_skipped_guesses(&self) -> bool {
+        self.skipped_guesses > Some(0)
     }
 
     /// Runs the remaining tasks in a system that has just booted, and at least one of them.
@@ -239,6 +251,12 @@ impl<'a> ApiTrial<'a> {
     }
 
     fn run_task(&mut self, caller: &mut TrialCaller<'_>, task: &Task) -> Result<(), Stop> {
+        if let Some(count) = &mut self.skipped_guesses
+            && matches!(task, Task::Guess(_) | Task::TryAfterSiblings(_))
+        {
+            *count += 1;
+            return Ok(());
+        }
         let endpoint = task.operation().and_then(|name| self.find_endpoint(name)).cloned();
         let is_read = match task {
             Task::Try(_) => endpoint.as_ref().is_some_and(|own| own.method == "GET"),

@@ -67,7 +67,7 @@ pub(crate) fn repeat_reads(
 }
 
 impl Trial {
-    /// Returns the time of the first later state that has all reads, and for which `is_right` holds.
+    /// Returns the time of the first later state that has all reads and satisfies `is_right`.
     pub(crate) fn find_recovery(&self, is_right: &dyn Fn(&State) -> bool) -> Option<Span> {
         let is_complete = |state: &State| self.state.keys().all(|key| state.contains_key(key));
         let mut states = self.later_states.iter();

@@ -38,6 +38,9 @@ struct StoredTrial {
     account: Account,
     /// A [`Stage`] without its secrets, because CI systems cache the file.
     stage: Value,
+    /// The command line sets this to end an unfinished trial soon. It is never stored.
+    #[serde(default, skip_serializing)]
+    skips_guesses: bool,
 }
 
 impl StoredTrial {
@@ -139,7 +142,12 @@ fn to_derivation(
     };
     let mut stage = json!(stage);
     secrets.take_out(&mut stage);
-    derivation.state = json!(StoredTrial { inputs, files: ReadFiles::current(), account, stage });
+    // The next command continues from the state before any guess was skipped.
+    if !trial.has_skipped_guesses() {
+        let files = ReadFiles::current();
+        derivation.state =
+            json!(StoredTrial { inputs, files, account, stage, skips_guesses: false });
+    }
     derivation.was_stopped = was_stopped;
     derivation
 }
@@ -252,6 +260,7 @@ impl Setting<'_, '_> {
         stored: Option<StoredTrial>,
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Derivation, ScenarioError> {
+        let skips_guesses = stored.as_ref().is_some_and(|trial| trial.skips_guesses);
         let stored =
             stored.and_then(|trial| Some((trial.account, trial.read_stage(&self.secrets)?)));
         let (accounts, mut progress) = match (stored, &self.recording) {
@@ -268,6 +277,9 @@ impl Setting<'_, '_> {
             recorded.into_iter().for_each(|recording| trial.replay(recording, account));
             trial.add_notes(&self.notes);
             trial.resume(std::mem::take(&mut progress));
+            if skips_guesses {
+                trial.skip_guesses();
+            }
             let was_stopped = match self.run(&mut trial, config, on_progress)? {
                 Ok(()) => false,
                 Err(Stop::Cancelled) => true,

@@ -344,7 +344,8 @@ mod tests {
         let commands =
             ["GET a", "BRPOP b 1", "LPOP c", read_group, read_group].map(encode).concat();
         let replies = "$1\r\nx\r\n*-1\r\n$1\r\ny\r\n*1\r\n*2\r\n$4\r\njobs\r\n*0\r\n\
-                       *1\r\n*2\r\n$4\r\njobs\r\n*1\r\n*2\r\n$3\r\n1-0\r\n*2\r\n$1\r\nk\r\n$1\r\nv\r\n";
+                       *1\r\n*2\r\n$4\r\njobs\r\n\
+                       *1\r\n*2\r\n$3\r\n1-0\r\n*2\r\n$1\r\nk\r\n$1\r\nv\r\n";
         let mut lines = transcribe(&[], &[(Client, &commands), (Server, replies.as_bytes())]);
         lines.retain(|line| line.starts_with("DELIVER"));
         assert_eq!(lines, ["DELIVER c y", "DELIVER jobs 1-0 k v, awaits an ack"]);

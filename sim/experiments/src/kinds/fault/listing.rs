@@ -17,7 +17,7 @@ const SURVEY_RANK: usize = 2;
 /// Each write beyond this many is surveyed only after the earlier ones have had a fault. Otherwise
 /// the surveys of a large API would use up the time.
 const EARLY_WRITES: usize = 8;
-/// The [`Request::values`] of a fault that is repeated with warm caches, and needs its own identity.
+/// The [`Request::values`] that give a fault with warm caches another identity than the cold one.
 const WARM_VALUES: u8 = 3;
 
 /// A fault for one place.
@@ -140,7 +140,7 @@ pub(crate) fn plan(planning: &Planning) -> Vec<Work> {
     work
 }
 
-/// Plans the faults of the first of `requests` that succeeds alone. `priority` is that of its surveys.
+/// Plans the faults of the first of `requests` that succeeds alone. Surveys get `priority`.
 fn plan_request(planning: &Planning, priority: Priority, mut requests: Vec<Request>) -> Work {
     let (request, pass) = (requests.remove(0), priority.pass);
     let mut surveys = planning.list_surveys(priority, std::slice::from_ref(&request));

@@ -1,5 +1,5 @@
-//! Recognises a cluster whose writes send only constants, as pasted `curl` commands do. Such a write
-//! changes a read only once, so the reads come before the first write of a run.
+//! Recognises a cluster whose writes send only constants, as pasted `curl` commands do. Such a
+//! write changes a read only once, so the reads come before the first write of a run.
 
 use super::topology::list_candidates;
 use crate::data::{Call, Member, Probe, is_read, is_write, list_usable};

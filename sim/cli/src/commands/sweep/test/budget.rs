@@ -14,6 +14,9 @@ use std::time::Duration;
 pub(super) const GRACE: Duration = Duration::from_secs(3);
 /// The API trial may also overrun by this part of the limit, since it loses an abandoned boot.
 const TRIAL_GRACE_DIVISOR: u32 = 30;
+/// A trial that has taken a third of the limit, and at least this long, postpones its guesses.
+const LONG_TRIAL_MIN: Duration = Duration::from_secs(180);
+const LONG_TRIAL_DIVISOR: u32 = 3;
 /// The traces of experiments reserve at most a tenth of the limit, and failed seeds a fifth.
 const EXPERIMENTS_DIVISOR: u32 = 10;
 const SEEDS_DIVISOR: u32 = 5;
@@ -104,6 +107,10 @@ impl Budget {
             return Duration::MAX;
         }
         self.deadline + GRACE.max(self.limit / TRIAL_GRACE_DIVISOR)
+    }
+
+    pub(super) fn guesses_end(&self) -> Duration {
+        self.deadline - self.limit + LONG_TRIAL_MIN.max(self.limit / LONG_TRIAL_DIVISOR)
     }
 
     /// Returns the deadline less the time for the traces of experiments.

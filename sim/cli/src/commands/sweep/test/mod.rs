@@ -135,7 +135,8 @@ fn try_scenario<'a>(
     let is_overdue =
         || clock() >= end || interrupted() && clock() >= *interrupted_at.get_or_init(clock) + GRACE;
     cancel_when(&is_overdue, |job| {
-        let limit = TrialLimit { is_due: &|| interrupted() || clock() >= budget.deadline, job };
+        let is_due = &|| interrupted() || clock() >= budget.deadline;
+        let limit = TrialLimit { is_due, postpones_at: budget.guesses_end(), job };
         let (out, sets) = (Path::new(&options.out), options.settings());
         inputs::select_programs(catalogue, &options.scenarios[0], &sets, limit, out, console)
     })
