@@ -270,7 +270,7 @@ fn yaml_in_the_guide_equals_the_recipe_files() {
     let read = |name: &str| fs::read_to_string(guide.join(name)).expect("cannot read the file");
     let ci = ["recipes/github-workflow.yml", "recipes/kubernetes-job.yml"];
     for (page, recipes) in
-        [("ci.md", &ci[..]), ("services.md", &["../../../tests/go/shop/compose.yaml"])]
+        [("ci.md", &ci[..]), ("services.md", &["../../../tests/go/charges/compose.yaml"])]
     {
         let text = read(page);
         let blocks: Vec<&str> =

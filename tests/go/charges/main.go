@@ -1,4 +1,4 @@
-// Shop is an order service, a payment service, and the commands that test them.
+// Charges is a small shop whose retries charge twice, and the commands that test it.
 package main
 
 import (
