@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <fcntl.h>
 #include <grp.h>
+#include <semaphore.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -18,9 +20,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { FILES = 8, MEMORIES = 4, SIZE = 1 << 24 };
-static int files[FILES], segment, listener, lock[2];
+enum { FILES = 8, MEMORIES = 6, SIZE = 1 << 24 };
+static int files[FILES], segment, listener, lock[2], channel[2];
+static volatile sig_atomic_t signals;
 static char *memories[MEMORIES];
+static sem_t *semaphore;
 static unsigned long aio, hash;
 static struct sockaddr_un address = {AF_UNIX, "/tmp/socket"};
 
@@ -44,6 +48,8 @@ static int use_segment_id(void) {
     return id;
 }
 
+static void count_signal(int number) { signals += number == SIGIO; }
+
 static void create_state(void) {
     const char *paths[] = {"/new", "/edited", "/data/file", "/conf/file", "/data/gone", "/gone"};
     for (int i = 0; i < 6; i++) files[i] = open(paths[i], O_RDWR | O_CREAT, 0644);
@@ -53,6 +59,13 @@ static void create_state(void) {
     chmod("/removed", 0600), unlink("/removed"), chmod("/bin/sleep", 0700);
     int closed = memfd_create("closed", 0);
     assert(!ftruncate(closed, SIZE) && !ftruncate(files[7], SIZE));
+    // Python's `multiprocessing` keeps such a file, and a semaphore without a name.
+    int arena = open("/tmp/arena", O_RDWR | O_CREAT, 0600);
+    assert(!unlink("/tmp/arena") && !ftruncate(arena, SIZE));
+    int later = open("/data/later", O_RDWR | O_CREAT, 0600);
+    assert(!ftruncate(later, SIZE));
+    memories[5] = map(later);
+    assert(!unlink("/data/later"));
     // Without root or subordinate ids, the node has only one user.
     if (!access("/conf/has-ids", F_OK)) {
         assert(!prctl(PR_CAPBSET_DROP, 0) && !setgroups(1, (gid_t[]){9}));
@@ -61,10 +74,15 @@ static void create_state(void) {
     use_segment_id();
     segment = shmget(5, SIZE, IPC_CREAT | 0600);
     memories[0] = map(-1), memories[1] = map(closed), memories[2] = map(files[7]);
-    memories[3] = shmat(segment, 0, 0);
+    memories[3] = shmat(segment, 0, 0), memories[4] = map(arena);
     close(closed), unlink(address.sun_path);
+    semaphore = sem_open("/rounds", O_CREAT, 0600, 0);
+    assert(semaphore != SEM_FAILED && !sem_unlink("/rounds"));
     listener = socket(AF_UNIX, SOCK_STREAM, 0);
     assert(!bind(listener, (void *)&address, sizeof address) && !listen(listener, 2));
+    // nginx's master gets a signal for each message of a worker.
+    assert(signal(SIGIO, count_signal) != SIG_ERR && !socketpair(AF_UNIX, SOCK_STREAM, 0, channel));
+    assert(!fcntl(channel[0], F_SETFL, O_ASYNC) && !fcntl(channel[0], F_SETOWN, getpid()));
     assert(!pipe(lock) && write(lock[1], "", 1) == 1 && !syscall(SYS_io_setup, 1, &aio));
 }
 
@@ -103,6 +121,9 @@ static void observe_ipc(void) {
     say("socket %d %d %d %lu %d", queued, peer.pid, peer.uid, file.st_ino, file.st_uid);
     while (queued--) close(accept(listener, 0, 0));
     assert(read(lock[0], &token, 1) == 1 && write(lock[1], &(char){token + 1}, 1) == 1);
+    int earlier = signals;
+    assert(write(channel[1], "", 1) == 1 && read(channel[0], &(char){0}, 1) == 1);
+    assert(signals == earlier + 1);
     assert(!shmctl(segment, IPC_STAT, &status));
     say("segment %lu %d %d", status.shm_nattch, status.shm_lpid, use_segment_id());
     say("token %d, aio %ld", token, syscall(SYS_io_submit, aio, 0, 0));
@@ -119,6 +140,9 @@ int main(void) {
     for (;; usleep(300000 + hash % 100000)) {
         say("ids %d %d %d %d", getuid(), getppid(), getsid(0), prctl(PR_GET_DUMPABLE));
         for (int i = 0; i < MEMORIES; i++) say("memory %d: %d", i, memories[i][SIZE - 1]++);
+        int rounds;
+        assert(!sem_post(semaphore) && !sem_getvalue(semaphore, &rounds));
+        say("semaphore %d", rounds);
         if (!is_daemon) observe_files(), observe_ipc();
     }
 }

@@ -51,8 +51,7 @@ impl Node {
         refuse_if(!self.storage.shared_devices().is_empty(), "nodes share a writable mount")?;
         refuse_if(self.disk_full, "the disk is full")?;
         refuse_if(self.watch.has_events(), "a file has unhandled events")?;
-        refuse_if(self.has_rare_setting, "a rare use of prctl or unshare")?;
-        refuse_if(self.has_signal_driven_io, "signal-driven I/O")?;
+        refuse_if(self.has_rare_setting, "a rare use of prctl, fcntl or unshare")?;
         refuse_if(!self.host_locks.is_empty(), "a file of the host is locked")?;
         refuse_if(!self.open_mappings.is_empty(), "a mapping keeps a file open")?;
         let all = || self.processes.values();
@@ -125,7 +124,7 @@ impl Node {
             random: self.random.clone(),
             network: self.network.clone(),
             volumes,
-            storage: self.storage.copy(tree, keys)?,
+            storage: self.storage.copy(tree, files)?,
             sandbox: None,
             clock_page: None,
             jobs,

@@ -1,4 +1,4 @@
-//! Copies the descriptor table of a process, with its file locks.
+//! Copies the descriptor table of a process, with its file locks and the owners of its signals.
 
 use super::sockets::{Creator, take_descriptor};
 use super::{Copied, Files, field, read_proc, refuse_if};
@@ -11,6 +11,10 @@ use std::os::fd::{AsFd, OwnedFd};
 /// The size of `struct msghdr` followed by a `struct iovec`.
 const HEADER_SIZE: u64 = 72;
 const CONTROL_SIZE: u64 = 24;
+const F_GETSIG: u64 = 11;
+const F_SETOWN_EX: u64 = 15;
+const F_GETOWN_EX: u64 = 16;
+const SIGNAL_DRIVEN: &str = "signal-driven I/O, other than SIGIO from a socket pair";
 
 /// A socket pair over which the tracer passes descriptors to a process.
 pub(super) struct Channel<'r> {
@@ -41,15 +45,20 @@ impl Channel<'_> {
     }
 }
 
-pub(super) fn copy(process: &Process, creator: &Creator<'_>, files: &mut Files) -> Copied<()> {
+pub(super) fn copy(
+    process: &Process,
+    from: &Remote,
+    creator: &Creator<'_>,
+    files: &mut Files,
+) -> Copied<()> {
     let (fds, to) = (process.descriptors(), creator.remote);
     let channel = Channel::open(to, fds.last().map_or(0, |fd| fd.0 as u64) + 2)?;
     let (mut locks, mut lowest_free) = (Vec::new(), 0);
     for fd in fds {
         let info = read_proc(process.host_pid, &format!("fdinfo/{}", fd.0))?;
-        let close_on_exec =
-            u64::from_str_radix(field(&info, "flags")?, 8)? & libc::O_CLOEXEC as u64;
-        let copy = files.copy_with(&process.copy(fd)?, Some(creator))?;
+        let flags = u64::from_str_radix(field(&info, "flags")?, 8)?;
+        let (original, close_on_exec) = (process.copy(fd)?, flags & libc::O_CLOEXEC as u64);
+        let copy = files.copy_with(&original, Some(creator))?;
         channel.pass(&copy, if close_on_exec == 0 { 0 } else { libc::MSG_CMSG_CLOEXEC })?;
         let fd = fd.0 as u64;
         if fd == lowest_free {
@@ -58,12 +67,27 @@ pub(super) fn copy(process: &Process, creator: &Creator<'_>, files: &mut Files) 
             to.call(SYS_dup3, &[lowest_free, fd, close_on_exec])?;
             to.call(SYS_close, &[lowest_free])?;
         }
+        if flags & libc::O_ASYNC as u64 != 0 {
+            // Closing the unused end of a pipe or a socket would send a signal to the copy.
+            refuse_if(!files.is_paired(&original)?, SIGNAL_DRIVEN)?;
+            copy_owner(fd, from, to)?;
+        }
         locks.extend(
             info.lines().filter(|it| it.starts_with("lock:")).map(|it| (fd, it.to_owned())),
         );
     }
     to.call(SYS_close, &[channel.receiver])?;
     locks.iter().try_for_each(|(fd, line)| take_lock(to, *fd, line))
+}
+
+/// Copies the recipient of a descriptor's `SIGIO`.
+fn copy_owner(fd: u64, from: &Remote, to: &Remote) -> Copied<()> {
+    // Any other signal would carry the number that the descriptor has in the tracer.
+    refuse_if(from.call(SYS_fcntl, &[fd, F_GETSIG])? != 0, SIGNAL_DRIVEN)?;
+    from.call(SYS_fcntl, &[fd, F_GETOWN_EX, from.buffer()])?;
+    let [owner, ..] = from.words()?;
+    to.call(SYS_fcntl, &[fd, F_SETOWN_EX, to.put_words(&[owner])?])?;
+    Ok(())
 }
 
 /// Takes the lock that a line of `fdinfo` describes.

@@ -1,5 +1,6 @@
 //! Copies open file descriptions. Descriptors that share a description also share its copy.
 
+use super::memory::Area;
 use super::shared_memory::{SharedMemory, memfd_name};
 use super::sockets::{Creator, copy_permissions};
 use super::{Copied, DELETED, Keys, Refusal, field, refuse_if};
@@ -26,6 +27,8 @@ pub(crate) struct Files {
     pub(crate) root: Option<OwnedFd>,
     /// Each original description with its copy.
     copies: Vec<(OpenFile, OwnedFd)>,
+    /// The open regular files that have lost their last name.
+    removed: Vec<OpenFile>,
     /// The read and write ends of each new pipe, by the key of the original pipe.
     pipes: Vec<(FileKey, [OwnedFd; 2])>,
     /// The sockets that stand in for emulated files.
@@ -58,7 +61,7 @@ impl Files {
         let identities = node.descriptions.all.values().map(|it| it.identity);
         let handles: Vec<_> = identities.map(|(device, inode)| FileKey { device, inode }).collect();
         let (mut paired, mut keys) = (Vec::new(), Keys::default());
-        let mut shared_memory = SharedMemory::new(room);
+        let (mut shared_memory, mut removed) = (SharedMemory::new(room), Vec::new());
         for process in node.processes.values() {
             for fd in process.descriptors() {
                 let file = OpenFile::new(process.copy(fd)?)?;
@@ -75,12 +78,30 @@ impl Files {
                 {
                     paired.insert(index, file.key());
                 }
+                if file.stat.st_nlink == 0 && file.file_type() == FileType::RegularFile {
+                    removed.push(file);
+                }
             }
         }
         let is_pair = |keys: &[FileKey]| matches!(keys, [a, b] if a.inode + 1 == b.inode);
         refuse_if(!paired.chunks(2).all(is_pair), "a Unix socket is not one of a pair")?;
         let (copies, pipes, peers) = Default::default();
-        Ok(Files { keys, shared_memory, root: None, copies, pipes, handles, paired, peers })
+        Ok(Files {
+            keys,
+            shared_memory,
+            root: None,
+            copies,
+            removed,
+            pipes,
+            handles,
+            paired,
+            peers,
+        })
+    }
+
+    /// Returns true if `original` is one end of a socket pair whose other end is open too.
+    pub(super) fn is_paired(&self, original: &OwnedFd) -> Copied<bool> {
+        Ok(self.paired.contains(&FileKey::of(&fs::fstat(original)?)))
     }
 
     /// Returns a new descriptor for the copy of `original`. Each description is copied only once.
@@ -173,6 +194,37 @@ impl Files {
         copy_unnamed_file(original, &copy.reopen(OFlags::WRONLY)?.into())?;
         self.keys.insert(original.key(), copy.key());
         Ok(copy.fd)
+    }
+
+    /// Opens the copy of a mapped file that has been removed. Without root, the tracer can read such
+    /// a file only if a process also has it open.
+    pub(super) fn open_removed(&mut self, area: &Area, access: OFlags) -> Copied<OwnedFd> {
+        let original = self.removed.iter().find(|file| file.key() == area.key);
+        let original =
+            original.ok_or_else(|| Refusal(format!("{} is mapped", area.mapping.path)))?;
+        let copy = self.copy(&original.fd.try_clone()?)?;
+        Ok(OpenFile::new(copy)?.reopen(access)?)
+    }
+
+    /// Returns the copy of an open file that has been removed.
+    pub(crate) fn find_removed_copy(&self, original: FileKey) -> Copied<OpenFile> {
+        let known = self.copies.iter().find(|(file, _)| file.key() == original);
+        let (_, copy) = known.ok_or("a removed file is in use")?;
+        Ok(OpenFile::new(copy.try_clone()?)?)
+    }
+
+    /// Creates and removes the file of a mapped semaphore, unless another mapping has done that.
+    pub(super) fn create_semaphore(&mut self, original: FileKey, path: &str) -> Copied<()> {
+        if self.shared_memory.has(original) {
+            return Ok(());
+        }
+        // The C library maps a semaphore under a temporary name, so it may still have another.
+        refuse_if(self.keys.get(original).is_some(), "a named semaphore is mapped")?;
+        let (directory, name) = self.open_parent(path)?;
+        let flags = OFlags::RDWR | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+        let copy = fs::openat(&directory, name, flags, Mode::RWXU)?;
+        fs::unlinkat(&directory, name, AtFlags::empty())?;
+        self.shared_memory.add(original, copy, &mut self.keys)
     }
 
     fn copy_pipe(&mut self, original: &OpenFile, flags: OFlags) -> Copied<OwnedFd> {

@@ -1,7 +1,7 @@
 //! Copies the address space of a process.
 
 use super::descriptors::Channel;
-use super::shared_memory::{is_segment, memfd_name};
+use super::shared_memory::{is_segment, memfd_name, semaphore_path};
 use super::{Copied, DELETED, Files, Refusal, TOO_LARGE, field, read_proc, refuse_if};
 use crate::ptrace::{Address, Remote, Tracee};
 use crate::sandbox::{CLOCK_PATH, Segment};
@@ -65,8 +65,8 @@ pub(super) fn read_areas(host_pid: i32) -> Copied<Vec<Area>> {
         let has_private_pages =
             !mapping.is_shared && (field(lines, "Anonymous")? != "0 kB" || has_swapped_pages);
         let is_unnamed = mapping.is_shared && !mapping.path.starts_with('/');
-        let is_memory = memfd_name(&mapping.path).is_some() || is_segment(&mapping.path);
-        if is_unnamed || mapping.path.ends_with(DELETED) && !is_memory {
+        let is_removed = mapping.path.ends_with(DELETED) && memfd_name(&mapping.path).is_none();
+        if is_unnamed || is_removed && !mapping.is_shared {
             return Err(Refusal(format!("{} is mapped", mapping.path)));
         }
         let area =
@@ -124,7 +124,11 @@ fn open_mapped_file(
 ) -> Copied<Option<u64>> {
     let Area { key, mapping: Mapping { path, .. }, .. } = &areas[0];
     let access = if areas[0].has("sh") { OFlags::RDWR } else { OFlags::RDONLY };
-    if let Some(name) = memfd_name(path) {
+    let semaphore = semaphore_path(path);
+    if let Some(path) = semaphore {
+        files.create_semaphore(*key, path)?;
+    }
+    if let Some(name) = memfd_name(path).or(semaphore) {
         for area in areas {
             files.shared_memory.copy_mapped(area, name, from, &mut files.keys)?;
         }
@@ -132,6 +136,10 @@ fn open_mapped_file(
         return Ok(Some(0));
     } else if !path.starts_with('/') {
         return Ok(None);
+    } else if path.ends_with(DELETED) {
+        let copy = files.open_removed(&areas[0], access)?;
+        Channel::open(to, 2)?.pass(&copy, 0)?;
+        return Ok(Some(0));
     } else if access == OFlags::RDONLY && files.keys.rewritten.contains(key) {
         return Err(Refusal(format!("{path} is mapped, and differs from the image")));
     }

@@ -278,7 +278,7 @@ impl Processes {
         let directory = read_link(&format!("/proc/{}/cwd", original.host_pid))?;
         leader.call(libc::SYS_chdir, &[leader.put_text(&directory)?])?;
         let creator = Creator { remote: leader, node, original_pid: original.host_pid };
-        descriptors::copy(process, &creator, files)?;
+        descriptors::copy(process, &source.remote, &creator, files)?;
         attributes::copy_process(&original.status, &source.remote, leader)?;
         for &tid in process.threads.iter().filter(|tid| **tid != original.pid) {
             let thread = self.clone_thread(leader, THREAD_FLAGS, tid)?;

@@ -37,6 +37,13 @@ pub(super) fn is_segment(path: &str) -> bool {
     path.starts_with("/SYSV") && path.ends_with(DELETED)
 }
 
+/// If `path` in `/proc` denotes a POSIX semaphore, returns the path of the file that has held it.
+/// Python's `multiprocessing` removes each of its semaphores as soon as it is mapped.
+pub(super) fn semaphore_path(path: &str) -> Option<&str> {
+    path.strip_suffix(DELETED).filter(|path| path.starts_with("/dev/shm/sem."))
+}
+
+/// The copy of a memfd, of anonymous memory or of a removed semaphore.
 struct Memfd {
     original: FileKey,
     copy: File,
@@ -61,9 +68,19 @@ impl SharedMemory {
             return Ok(index);
         }
         let copy = fs::memfd_create(name, MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING)?;
+        self.add(original, copy, keys)?;
+        Ok(self.memfds.len() - 1)
+    }
+
+    pub(super) fn has(&self, original: FileKey) -> bool {
+        self.memfds.iter().any(|memfd| memfd.original == original)
+    }
+
+    /// Makes an empty file the copy of `original`.
+    pub(super) fn add(&mut self, original: FileKey, copy: OwnedFd, keys: &mut Keys) -> Copied<()> {
         keys.insert(original, FileKey::of(&fs::fstat(&copy)?));
         self.memfds.push(Memfd { original, copy: copy.into(), filled: Vec::new() });
-        Ok(self.memfds.len() - 1)
+        Ok(())
     }
 
     /// Copies a memfd that has a descriptor. This must precede the copies of its mappings.

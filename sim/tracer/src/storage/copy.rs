@@ -3,7 +3,7 @@
 use super::file::{extended_attributes, read_data};
 use super::reservations::Reservation;
 use super::{FileKey, OpenFile, Storage, Volume};
-use crate::snapshot::{Copied, Keys, refuse_if};
+use crate::snapshot::{Copied, Files, Keys, refuse_if};
 use rustix::fs::{
     self, AtFlags, CWD, FallocateFlags, FileType, Mode, Stat, Timespec, Timestamps, XattrFlags,
 };
@@ -180,7 +180,8 @@ impl Storage {
         self.model.is_some()
     }
 
-    pub(crate) fn copy(&self, tree: &TreeCopy, keys: &Keys) -> Copied<Storage> {
+    pub(crate) fn copy(&self, tree: &TreeCopy, files: &Files) -> Copied<Storage> {
+        let keys = &files.keys;
         let (mut reservations, mut awaiting_close) = (BTreeMap::new(), BTreeMap::new());
         for (key, Reservation { pages, file }) in &self.reservations {
             let file = file.as_ref().map(|_| tree.open(*key)).transpose()?;
@@ -199,7 +200,7 @@ impl Storage {
             identities: self.identities.copy(keys),
             syncs: self.syncs.clone(),
             aio: self.aio.copy()?,
-            mappings: self.mappings.copy(tree)?,
+            mappings: self.mappings.copy(tree, files)?,
             reservations,
             awaiting_close,
             unopened: self.unopened.clone(),

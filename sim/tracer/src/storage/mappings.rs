@@ -14,7 +14,7 @@ use super::file::read_data;
 use super::{FileKey, OpenFile, Storage, TreeCopy};
 use crate::disk::{Disk, InodeId, PAGE_SIZE, Page, overlapping_pages};
 use crate::random::Random;
-use crate::snapshot::Copied;
+use crate::snapshot::{Copied, Files};
 use rustix::fs::OFlags;
 use rustix::io::Result;
 use std::collections::BTreeMap;
@@ -97,10 +97,11 @@ impl Mappings {
         Mappings { writable, read_only, budget, random, has_missed_versions: false }
     }
 
-    pub(super) fn copy(&self, tree: &TreeCopy) -> Copied<Mappings> {
+    pub(super) fn copy(&self, tree: &TreeCopy, files: &Files) -> Copied<Mappings> {
         let mut writable = BTreeMap::new();
         for (id, mapped) in &self.writable {
-            let (file, pages) = (tree.open(mapped.key)?, mapped.pages.clone());
+            let file = tree.open(mapped.key).or_else(|_| files.find_removed_copy(mapped.key))?;
+            let pages = mapped.pages.clone();
             let fd = file.reopen(rustix::fs::fcntl_getfl(&mapped.fd)?)?;
             writable.insert(*id, MappedFile { key: file.key(), fd, pages, ..*mapped });
         }

@@ -76,7 +76,7 @@ pub(super) fn fcntl(cx: &mut Context<'_>, fd: Fd, command: i32, argument: u64) -
             {
                 return cx.refuse("F_NOTIFY on a directory of the host", Errno::INVAL);
             }
-            cx.node.has_signal_driven_io = true;
+            (cx.node.has_signal_driven_io, cx.node.has_rare_setting) = (true, true);
         }
         _ => {}
     }
