@@ -20,8 +20,8 @@ mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
 use operations::{
-    api, background, comparisons, descriptions, errors, findings, learned, observations, outages,
-    recordings, released, scripts, test_command, verdicts,
+    api, background, comparisons, descriptions, errors, findings, learned, long_trial,
+    observations, outages, recordings, released, scripts, test_command, verdicts,
 };
 use std::process::{Command, ExitCode};
 
@@ -164,6 +164,7 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         findings::edit_that_only_hides_a_race_is_not_verified,
         findings::exports_hide_and_encode_credentials_and_read_gzip,
         findings::race_in_c_has_the_lines_of_its_debug_information,
+        long_trial::guesses_wait_for_the_second_test_and_the_third_needs_no_trial,
         test_command::test_repeats_its_findings_and_has_a_baseline,
         test_command::warning_of_a_shard_has_a_repro_after_the_merge,
         test_command::test_without_a_successful_write_is_vacuous,
@@ -182,6 +183,7 @@ fn outage_trials() -> impl IntoIterator<Item = Trial> {
         outages::outages_without_operations_send_the_declared_requests,
         outages::later_pass_moves_a_dependency_and_erases_its_data,
         outages::probe_that_stops_working_without_the_outage_has_an_unknown_recovery,
+        outages::seed_that_recovers_late_warns_unless_the_limit_is_declared,
         outages::seed_ends_with_concurrent_writes_that_must_settle,
         outages::members_must_agree_but_may_be_stale_or_lose_their_memory,
         outages::leader_may_change_but_some_member_must_accept_writes,
@@ -226,6 +228,9 @@ fn untraced_trials() -> impl Iterator<Item = Trial> {
 }
 
 fn main() -> ExitCode {
+    if let Some(code) = squall_programs::take_part() {
+        return code;
+    }
     let traced = trials![
         compose::translated_scenario_runs_with_faults,
         compose::project_runs_its_images_in_the_order_of_its_dependencies,

@@ -32,6 +32,7 @@ pub use data::{
 };
 pub use kinds::crash::{describe_requests, plan_crash, without_disturbance};
 pub use kinds::deciding::judge;
+pub use kinds::new_work::rounds::CONFIRMATION;
 pub use kinds::new_work::rules::judge_seed;
 pub use kinds::new_work::{learn_profile, seed_checks_work};
 pub use kinds::planning::{Outages, Selection};

@@ -7,6 +7,7 @@ pub(crate) mod descriptions;
 pub(crate) mod errors;
 pub(crate) mod findings;
 pub(crate) mod learned;
+pub(crate) mod long_trial;
 pub(crate) mod observations;
 pub(crate) mod outages;
 pub(crate) mod recordings;

@@ -184,6 +184,16 @@ pub(crate) fn seed_ends_with_concurrent_writes_that_must_settle() {
     assert!(!output.contains("warning"), "{output}");
 }
 
+pub(crate) fn seed_that_recovers_late_warns_unless_the_limit_is_declared() {
+    let derived = "config.operations.add = { derived = true,";
+    let operations = OPERATIONS.replace("config.operations.add = {", derived);
+    let run = "run it.toml --seed 1 --no-shrink";
+    let late = project("seed", "backs-off", &[ORDERS, &operations, RESTART]);
+    late.expect(run, 0, &["slow-recovery", "ends within another 20m"]);
+    late.expect(&format!("{run} --set checks.recovers_within=30s"), 1, &["serves"]);
+    project("seed", "pool", &[ORDERS, &operations, RESTART]).expect(run, 1, &["serves"]);
+}
+
 pub(crate) fn members_must_agree_but_may_be_stale_or_lose_their_memory() {
     let volatile = project("cluster", "volatile", &[NOTES, OPERATIONS]);
     let [failures, warnings] = run_outages(&volatile, "");

@@ -21,6 +21,7 @@ orders: dict[str, str] = {}
 subscribers: list[socket.socket] = []
 pool: list[socket.socket] = []
 addresses: dict[str, str] = {}
+failed_at: list[float] = []
 claiming = allocate_lock()
 
 
@@ -42,6 +43,15 @@ def call_once(host: str, line: str) -> bytes:
 
 
 def publish(order: str) -> None:
+    if BUG == "backs-off":
+        if failed_at and time.monotonic() < failed_at[0] + 360:
+            raise ConnectionRefusedError
+        try:
+            call_once("broker", f"POST /jobs/{order}")
+        except OSError:
+            failed_at[:] = [time.monotonic()]
+            raise
+        return
     if BUG != "pool":
         call_once("broker", f"POST /jobs/{order}")
         return

@@ -63,6 +63,8 @@ plan_keys! {
     /// Set if recovery is judged by tries that are compared with the control. Plans from before
     /// release 0.1.5 lack this key, and keep their rules.
     ComparesRecovery = "compares_recovery",
+    /// Set if the scenario has derived operations, and leaves `checks.recovers_within` at its default.
+    DefaultRecovery = "default_recovery",
     /// The requests that replace the workload, and are compared with sequential runs.
     Experiment = "experiment",
     /// Set if a thread that loops in a virtual machine waits for the stalled threads.

@@ -334,6 +334,12 @@ impl Suspect {
         outcome.oversights.push(Moment::START.warning(code, self.summary, 1));
     }
 
+    /// Warns about a failure that has ended within `wait`.
+    pub(crate) fn excuse_delay(self, wait: Span, outcome: &mut Outcome) {
+        let sentence = format!("{}; that ends within another {wait}", self.summary);
+        outcome.oversights.push(Moment::START.warning(Waiver::SlowRecovery.name(), sentence, 1));
+    }
+
     /// Warns about a failure that also occurs without faults.
     pub(crate) fn dismiss(self, outcome: &mut Outcome) {
         let (code, suffix) = match self.topic {

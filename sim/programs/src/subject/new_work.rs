@@ -6,12 +6,16 @@ use crate::config::{Config, kind_of};
 use crate::experiments::comparison;
 use crate::health::{Findings, Suspect, Topic};
 use crate::host::Run;
+use crate::requests::Comparison;
 use crate::workloads::declared::Rounds;
 use squall::engine::plan::Plan;
 use squall::engine::run::Outcome;
-use squall::engine::subject::PlanError;
+use squall::engine::scenario::tables::TimeLimit;
+use squall::engine::subject::{PlanError, PlanKey, ProgramPlan};
 use squall::prelude::Span;
-use squall_experiments::{Trial, judge_seed, seed_checks_work, with_long_waits, without_faults};
+use squall_experiments::{
+    CONFIRMATION, Trial, judge_seed, seed_checks_work, with_long_waits, without_faults,
+};
 use std::sync::Arc;
 
 /// Runs a seed again, with the wait for the recovery of its new work.
@@ -45,6 +49,54 @@ pub(super) fn follows_cluster_rules(plan: &Plan, findings: &Findings, suspect: &
             && profile.is_replicated(kind)
             && (is_loss || profile.has_leader(kind))
     })
+}
+
+/// Repeats the last tries of a run later. The default of `checks.recovers_within` is not the user's
+/// promise, so a derived operation gets as long to recover as new writes do.
+pub(super) struct LateTries<'a> {
+    plan: &'a Plan,
+    rounds: &'a Rounds,
+    controls: &'a Controls<'a>,
+    findings: Option<Findings>,
+}
+
+impl<'a> LateTries<'a> {
+    pub(super) fn new(plan: &'a Plan, rounds: &'a Rounds, controls: &'a Controls<'a>) -> Self {
+        LateTries { plan, rounds, controls, findings: None }
+    }
+
+    pub(super) fn succeed(&mut self, suspect: &Suspect) -> Result<bool, PlanError> {
+        let (Topic::Operation(name, ..) | Topic::Durable(name, _)) = &suspect.topic else {
+            return Ok(false);
+        };
+        let is_derived =
+            Config::of_plan(self.plan).is_some_and(|config| config.operations[name].derived);
+        // A shrunk plan stems from a confirmed failure, and its candidates must stay cheap.
+        let is_shrunk = self.plan.operations.is_some();
+        if !is_derived || is_shrunk || !ProgramPlan(self.plan).has(PlanKey::DefaultRecovery) {
+            return Ok(false);
+        }
+        let findings = match self.findings.take() {
+            Some(findings) => findings,
+            None => self.run()?,
+        };
+        Ok(self.findings.insert(findings).judge(&suspect.topic) == Comparison::Confirmed)
+    }
+
+    fn run(&self) -> Result<Findings, PlanError> {
+        let mut longer = with_long_waits(self.plan.clone());
+        let limit = recovery_limit(self.plan).unwrap_or_default() + CONFIRMATION;
+        longer.checks.recovers_within = Some(TimeLimit::Within(limit));
+        let operations = self.rounds.operations.iter();
+        let rounds = Rounds {
+            operations: operations
+                .map(|(name, start)| (name.clone(), *start + CONFIRMATION))
+                .collect(),
+            read_backs: self.rounds.read_backs.map(|end| end + CONFIRMATION),
+            ..Rounds::default()
+        };
+        self.controls.run_with_rounds(&longer, &rounds)
+    }
 }
 
 pub(super) fn judge(

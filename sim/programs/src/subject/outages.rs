@@ -3,7 +3,7 @@
 //! The subject does this before it reports an outage, so every command gets the same verdict.
 
 use super::controls::Controls;
-use super::new_work::{self, Confirm};
+use super::new_work::{self, Confirm, LateTries};
 use crate::assertions::LateFailure;
 use crate::health::{Findings, Links, Suspect, Topic};
 use crate::requests::Comparison;
@@ -15,7 +15,7 @@ use squall::engine::scenario::tables::Denial;
 use squall::engine::sim::StuckLink;
 use squall::engine::subject::{PlanError, PlanKey, ProgramPlan};
 use squall::prelude::{PropertyFailure, Span, Time};
-use squall_experiments::without_faults;
+use squall_experiments::{CONFIRMATION, without_faults};
 use std::sync::Arc;
 
 /// Extra time for a control run, to see whether a program exits even without faults. If it does,
@@ -109,6 +109,7 @@ fn judge_suspects(
             Ending::Undecided(format!("without faults, {excess}; raise `limits.memory`"));
         return Ok(());
     }
+    let mut late_tries = LateTries::new(plan, &rounds, controls);
     for suspect in suspects {
         let mut comparison = control.judge(&suspect.topic);
         if comparison == Comparison::Confirmed && matches!(suspect.topic, Topic::Service(_)) {
@@ -125,6 +126,9 @@ fn judge_suspects(
                 suspect.excuse_loss(outcome)
             }
             Comparison::Confirmed if control.has_rejection_of(&suspect.topic, findings) => {}
+            Comparison::Confirmed if findings.has_faults && late_tries.succeed(&suspect)? => {
+                suspect.excuse_delay(CONFIRMATION, outcome)
+            }
             Comparison::Confirmed if findings.has_faults => {
                 let stuck = findings.links.find_stuck(&control.links, plan.seed);
                 suspect.confirm(&stuck, outcome);

@@ -12,6 +12,7 @@ use crate::validate::find_name_fault;
 use serde::Deserialize;
 use serde_json::Value;
 use squall::engine::plan::Plan;
+use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::scenario::{Roster, Scenario};
 use squall::engine::subject::{DelayScript, PlanError, PlanKey};
 use std::collections::BTreeMap;
@@ -41,6 +42,7 @@ impl SplitPlan {
         take_key::<RecordedHost>(&mut plan.config, PlanKey::Host)?;
         take_key::<String>(&mut plan.config, PlanKey::FilesFrom)?;
         take_key::<bool>(&mut plan.config, PlanKey::SplitsFirstBoot)?;
+        take_key::<bool>(&mut plan.config, PlanKey::DefaultRecovery)?;
         let has_durable_start = take_key(&mut plan.config, PlanKey::DurableStart)?;
         let mut tracing = TracerOptions {
             syscall_log: take_key(&mut plan.config, PlanKey::Strace)?,
@@ -93,6 +95,11 @@ pub(super) fn add_defaults(table: &mut Value, scenario: &Scenario, config: &Conf
     {
         table[PlanKey::NameServer.name()] = true.into();
         table[PlanKey::StopsLikeDocker.name()] = true.into();
+    }
+    if scenario.checks.recovers_within == Some(TimeLimit::On)
+        && config.operations.values().any(|operation| operation.derived)
+    {
+        table[PlanKey::DefaultRecovery.name()] = true.into();
     }
     table[PlanKey::ComparesRecovery.name()] = true.into();
     table[PlanKey::Revision.name()] = Rules::REVISION.into();

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How many requests of a probe are sent at once. One healthy connection hides the rest of a pool.
 pub(crate) const COPIES: usize = 4;
 /// How long a violation must last.
-pub(crate) const CONFIRMATION: Span = Span::secs(20 * 60);
+pub const CONFIRMATION: Span = Span::secs(20 * 60);
 /// A symptom counts once this many rounds in a row have it, and is over once as many lack it.
 const STREAK: usize = 3;
 /// Ends a check whose symptoms keep changing.

@@ -1,0 +1,65 @@
+//! Tests an API trial that takes minutes. The command runs in this process, with a false clock.
+
+use super::Project;
+use super::api::notes;
+use squall_cli::{Console, run_command};
+use std::io::{self, Write};
+use std::sync::Mutex;
+use std::time::Duration;
+
+const BOOT: &str = "api: booting";
+const POSTPONEMENT: &str = "the next test makes its guesses";
+
+struct Log<'a>(&'a Mutex<String>);
+
+impl Write for Log<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().expect("no thread has panicked").push_str(&String::from_utf8_lossy(bytes));
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Runs a test whose boot takes four minutes, up to its first experiment. Returns its stderr.
+fn run_trial(project: &Project) -> String {
+    let log = Mutex::new(String::new());
+    let has_printed = |text| log.lock().expect("no thread has panicked").contains(text);
+    let mut console = Console {
+        input: &mut io::empty(),
+        out: &mut io::sink(),
+        err: &mut Log(&log),
+        out_is_terminal: false,
+        err_is_terminal: false,
+        no_color: true,
+        program: "squall".to_string(),
+        clock: &|| Duration::from_secs(if has_printed(BOOT) { 240 } else { 0 }),
+        interrupted: &|| has_printed("test · "),
+        entropy: &|| 0,
+        environment: &|_| None,
+        paint: Default::default(),
+    };
+    let [scenario, api, out] = ["it.toml", "notes.yaml", "out"].map(|name| project.0.join(name));
+    let arguments = [
+        "squall".into(),
+        "test".into(),
+        scenario.into(),
+        "--api".into(),
+        api.into(),
+        "--out".into(),
+        out.into(),
+    ];
+    run_command(&squall_scenarios::with_programs(), arguments, &mut console);
+    let text = log.lock().expect("no thread has panicked").clone();
+    assert!(text.contains("test · "), "{text}");
+    text
+}
+
+pub(crate) fn guesses_wait_for_the_second_test_and_the_third_needs_no_trial() {
+    let project = notes("long-trial", "");
+    let logs = [(); 3].map(|()| run_trial(&project));
+    let stages = logs.each_ref().map(|log| (log.contains(BOOT), log.contains(POSTPONEMENT)));
+    assert_eq!(stages, [(true, true), (true, false), (false, false)], "{logs:#?}");
+}
