@@ -97,6 +97,16 @@ impl Access {
     }
 }
 
+impl Step {
+    /// Returns true for an undecoded send beside decoded calls to the same node. It is a part of
+    /// one of those, or a frame that controls the flow, such as a `PING` of HTTP/2.
+    pub(super) fn is_framing(&self, steps: &[Step]) -> bool {
+        self.call.is_none()
+            && self.syscall.is_none()
+            && steps.iter().any(|other| other.node == self.node && other.call.is_some())
+    }
+}
+
 /// Returns each step that has a point, with that point as a [`Point::Shape`] if it has a call.
 fn name_by_shape(steps: &[Step]) -> Vec<(&Step, Option<Point>)> {
     let (mut counts, mut named) = (BTreeMap::<String, u32>::new(), Vec::new());
@@ -122,7 +132,10 @@ pub(crate) fn list_accesses(steps: &[Step]) -> Vec<Access> {
         });
         let point = step.point.clone().expect("the step has a point");
         let mut access = Access { by_shape, ..Access::new(step, point) };
-        if step.response.as_ref().is_some_and(|response| response.is_in_transaction) {
+        if step.is_framing(steps) {
+            access.reads.clear();
+            access.writes.clear();
+        } else if step.response.as_ref().is_some_and(|response| response.is_in_transaction) {
             uncommitted.extend(access.writes.iter().cloned());
         } else {
             if step.call.as_ref().is_some_and(|call| call.is_sql() && !call.is_upkeep()) {

@@ -86,8 +86,7 @@ fn can_tear_at(step: &Step, access: &Access, steps: &[Step]) -> bool {
             access.commits || step.is_background && !access.writes.is_empty()
         }
         Some(_) => true,
-        // Beside decoded calls, other sends are parts of those, or frames that control the flow.
-        None => !steps.iter().any(|other| other.node == step.node && other.call.is_some()),
+        None => !step.is_framing(steps),
     }
 }
 

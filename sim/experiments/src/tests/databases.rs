@@ -227,6 +227,20 @@ fn calls_without_statements_keep_their_order() {
 }
 
 #[test]
+fn frame_between_decoded_calls_is_no_write_to_hold() {
+    let call = |method: &str| Some(Call::new("grpc", "gRPC".into(), format!("/Catalog/{method}")));
+    let to_step = |(index, call)| Step { point: Some(Point::Call(index)), call, ..Step::default() };
+    let select = Call {
+        statement: "SELECT * FROM items".into(),
+        ..Call::new("mysql", "SELECT".into(), "".into())
+    };
+    let calls = [Some(select), None, call("Update")];
+    let own = Survey::of_steps(&Vec::from_iter((0..).zip(calls).map(to_step)));
+    let first = own.rank_holds(&own).into_iter().filter(|hold| hold.is_first_write);
+    assert!(first.map(|hold| &hold.access.point).eq([&Point::Call(2)]));
+}
+
+#[test]
 fn first_hold_of_a_transaction_passes_an_insertion_but_no_update() {
     let other = survey(&["DELETE FROM visits", "DELETE FROM lists"]);
     for (first_write, expected) in [("INSERT INTO visits", 4), ("UPDATE visits SET count = 1", 2)] {
