@@ -82,7 +82,11 @@ impl TestResult {
         } else if has_compared {
             None
         } else if self.has_remaining() || !self.has_comparisons() {
-            let message = "the test ended before anything was compared; raise --for";
+            let message = match (self.coverage.first_pass.outages.done, self.has_comparisons()) {
+                (0, _) => "the test ended before anything was compared; raise --for",
+                (_, true) => "the test ended before a race or a fault was compared; raise --for",
+                (_, false) => "the test ended before its first seed; raise --for",
+            };
             Some(notice(Severity::Undecided, message))
         } else {
             // Another shard may have the experiments that compare something.
