@@ -15,11 +15,16 @@ const cacheTTL = 24 * time.Hour
 
 // cache keeps products in Redis. Redis must not save them, or a restart could undo an invalidation.
 type cache struct {
-	client *redis.Client
+	// A fill holds its connection while it waits for a row lock, whose owner needs one to invalidate.
+	// With a single pool, a burst of fills would deadlock.
+	reads, invalidations *redis.Client
 }
 
 func openCache() cache {
-	return cache{redis.NewClient(&redis.Options{Addr: "redis:6379", ContextTimeoutEnabled: true})}
+	open := func() *redis.Client {
+		return redis.NewClient(&redis.Options{Addr: "redis:6379", ContextTimeoutEnabled: true})
+	}
+	return cache{reads: open(), invalidations: open()}
 }
 
 // get returns the cached product, or else that of load.
@@ -28,14 +33,14 @@ func (c cache) get(ctx context.Context, id string, load func() (*pb.Product, err
 	ctx, cancel := context.WithTimeout(ctx, timeout/2)
 	defer cancel()
 	key := "product:" + id
-	if entry, _ := c.client.Get(ctx, key).Bytes(); len(entry) > 0 {
+	if entry, _ := c.reads.Get(ctx, key).Bytes(); len(entry) > 0 {
 		var product pb.Product
 		return &product, protojson.Unmarshal(entry, &product)
 	}
 	var product *pb.Product
 	var loadErr error
 	// WATCH discards the fill if the product is invalidated while it is being loaded.
-	err := c.client.Watch(ctx, func(tx *redis.Tx) error {
+	err := c.reads.Watch(ctx, func(tx *redis.Tx) error {
 		if product, loadErr = load(); loadErr != nil {
 			return nil
 		}
@@ -53,5 +58,5 @@ func (c cache) get(ctx context.Context, id string, load func() (*pb.Product, err
 
 // invalidate stores an empty entry, because WATCH would not notice the deletion of a missing key.
 func (c cache) invalidate(ctx context.Context, id string) error {
-	return c.client.Set(ctx, "product:"+id, "", cacheTTL).Err()
+	return c.invalidations.Set(ctx, "product:"+id, "", cacheTTL).Err()
 }
