@@ -65,6 +65,8 @@ func (o *orders) PlaceOrder(ctx context.Context, request *pb.Order) (*pb.Order, 
 	}
 	if bug == dualWrite {
 		// Publishes after the commit, so nothing repeats a publication that fails.
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
 		if err := o.events.publish(ctx, order); err != nil {
 			log.Printf("cannot publish order %s: %v", order.Id, err)
 		}
