@@ -18,13 +18,15 @@ func Build(t *testing.T, path string, flags ...string) {
 	}
 }
 
-// Holds fails the test unless `squall run` with these arguments passes.
-func Holds(t *testing.T, arguments ...string) {
+// Holds fails the test unless `squall run` with these arguments passes. It returns the output.
+func Holds(t *testing.T, arguments ...string) string {
 	t.Helper()
 	command := exec.Command("squall", append([]string{"run"}, arguments...)...)
-	if output, err := command.CombinedOutput(); err != nil {
+	output, err := command.CombinedOutput()
+	if err != nil {
 		t.Fatalf("%v: %v\n%s", command, err, output)
 	}
+	return string(output)
 }
 
 // Violates fails the test unless a run violates the assertion with this id.
