@@ -9,6 +9,13 @@ pub(super) fn find_executable(program: &Program) -> Option<&String> {
     program.entrypoint.iter().flatten().chain(&program.command).next()
 }
 
+/// Returns the executable with its first argument, unless that is an option. Different services often
+/// are subcommands of one executable, or scripts of one interpreter.
+fn find_role(program: &Program) -> Vec<&String> {
+    let words = program.entrypoint.iter().flatten().chain(&program.command);
+    words.take(2).take_while(|word| !word.starts_with('-')).collect()
+}
+
 /// Returns the nodes that may serve an operation: those of its kind, and then those with the same
 /// executable. Only a read can show that one of the latter does.
 pub(super) fn list_candidates(caller: &ScriptCaller<'_>, operation: &str) -> Vec<Member> {
@@ -55,14 +62,14 @@ pub(super) fn learn(caller: &ScriptCaller<'_>, probes: &[Probe]) -> Topology {
     let (mut topology, mut programs) = (Topology::default(), Vec::new());
     for (kind, program) in &caller.config.programs {
         let nodes = Vec::from_iter(caller.system.replicas(kind).into_iter().map(|(_, node)| node));
-        programs.extend(nodes.iter().map(|node| (node.clone(), find_executable(program))));
+        programs.extend(nodes.iter().map(|node| (node.clone(), find_role(program))));
         if !nodes.is_empty() {
             topology.services.push(Service { name: kind.clone(), nodes });
         }
     }
     let identify = |node: &String| {
-        let executable = programs.iter().find(|(other, _)| other == node).map(|(_, path)| path);
-        (executable, caller.system.list_ports(node))
+        let role = programs.iter().find(|(other, _)| other == node).map(|(_, role)| role);
+        (role, caller.system.list_ports(node))
     };
     let links = caller.system.list_links();
     let pairs = BTreeSet::from_iter(links.iter().map(|link| [&link.client, &link.server]));
