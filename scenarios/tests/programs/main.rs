@@ -165,6 +165,7 @@ fn api_trials() -> impl IntoIterator<Item = Trial> {
         findings::exports_hide_and_encode_credentials_and_read_gzip,
         findings::race_in_c_has_the_lines_of_its_debug_information,
         long_trial::guesses_wait_for_the_second_test_and_the_third_needs_no_trial,
+        test_command::finding_is_printed_with_its_repro_while_the_test_runs_and_keeps_its_number,
         test_command::test_repeats_its_findings_and_has_a_baseline,
         test_command::warning_of_a_shard_has_a_repro_after_the_merge,
         test_command::test_without_a_successful_write_is_vacuous,

@@ -47,7 +47,10 @@ fn try_command(
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let result = match args::parse(args) {
-        ParsedArgs::Command(color, command) => {
+        ParsedArgs::Command(color, mut command) => {
+            for argument in command.list_repros() {
+                ops::finding_numbers::resolve(catalogue, argument)?;
+            }
             console.paint = OutputStyle::new(color, console);
             host::node_names::begin_command(command.describes_runs_as_text());
             let run = || {

@@ -639,7 +639,11 @@ def run(urls: list[str], tries: int) -> int:
     judge = Pair(client)  # only: pair
     judge = Errors(client)  # only: errors
     raced = seen = 0
+    last_line = time.monotonic()
     for attempt in range(tries):
+        if time.monotonic() > last_line + 5:
+            print(f"{attempt} of {tries} tries, {seen} with the difference", file=sys.stderr)
+            last_line = time.monotonic()
         try:
             has_raced, difference = judge.race(random.random() * (0, 0.1, 0.4, 1)[attempt % 4])
         except CannotTest:
@@ -651,6 +655,7 @@ def run(urls: list[str], tries: int) -> int:
         if difference:
             seen += 1
             print(f"try {attempt + 1}: {difference[:400]}".encode("ascii", "backslashreplace").decode())
+            sys.stdout.flush()
         if seen == ENOUGH:
             break
     if not raced:

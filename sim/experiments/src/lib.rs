@@ -27,10 +27,14 @@ pub use compare::recorded_failure::record_failure;
 pub use data::labels::label_operation;
 pub use data::{
     CLIENTS, Call, CallRecord, Class, Delivery, Dependency, Experiment, ExperimentResult, Failure,
-    FileUse, FindingKey, GoServer, Impact, Link, Member, NO_SESSION, Panic, Point, Reason, Reply,
-    Row, Step, Table, Tables, Trial, TrialCrash, Verdict, WorkProfile, is_read, is_write, traffic,
+    FileUse, FindingKey, GoServer, Impact, Link, Member, NO_SESSION, Panic, Point, Reason, Remark,
+    Reply, Row, Step, Table, Tables, Trial, TrialCrash, Verdict, WorkProfile, is_read, is_write,
+    traffic,
 };
-pub use kinds::crash::{describe_requests, plan_crash, without_disturbance};
+pub use kinds::caption::write_caption;
+pub use kinds::crash::{
+    describe_requests, list_calls_before_crash, plan_crash, without_disturbance,
+};
 pub use kinds::deciding::judge;
 pub use kinds::new_work::rounds::CONFIRMATION;
 pub use kinds::new_work::rules::judge_seed;

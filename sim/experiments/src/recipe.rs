@@ -1,7 +1,8 @@
 //! The requests of an experiment as plain data, from which exports write scripts.
 
 use crate::data::{
-    Call, CallRecord, Class, Experiment, Group, Reply, Request, Schedule, find_swappable,
+    Call, CallRecord, Class, Disturbance, Experiment, Group, Reply, Request, Schedule,
+    find_swappable,
 };
 use crate::explain::wording::letter;
 use crate::kinds::hangs;
@@ -9,9 +10,9 @@ use crate::kinds::recovery::STILL_FAILS;
 use crate::run::caller::{Caller, Origin};
 use crate::run::script::{DEFAULT_WAIT, REPEATED_VALUES, REPETITION_NUMBERS, REQUEST_NUMBERS};
 use serde_json::Value;
-use squall_config::programs::{Argument, Compare, Config, Declaration};
+use squall_config::programs::{Argument, Compare, Config, Declaration, kind_of};
 use squall_engine::plan::Plan;
-use squall_engine::scenario::Waiver;
+use squall_engine::scenario::{Roster, Waiver};
 use squall_engine::units::Span;
 use std::collections::BTreeMap;
 
@@ -90,6 +91,47 @@ pub struct Recipe {
     pub later: Vec<RecipeRequest>,
     pub wait: Span,
     pub uses_replicas: bool,
+}
+
+/// What an outage takes away, in the terms of the scenario's programs.
+#[derive(Clone, Debug)]
+pub struct OutageRecipe {
+    pub action: OutageAction,
+    /// The kinds of the nodes.
+    pub kinds: Vec<String>,
+    pub length: Span,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OutageAction {
+    Kill,
+    Erase,
+    Move,
+    Disconnect,
+}
+
+impl OutageRecipe {
+    /// Returns `None` unless the plan is that of an outage. Of a single link, the server is cut off.
+    pub fn of_plan(plan: &Plan) -> Option<OutageRecipe> {
+        let Schedule::Outage(outage) = Experiment::of_plan(plan)?.schedule else { return None };
+        let all = outage.disturbance.list_nodes();
+        let (action, nodes) = match outage.disturbance {
+            Disturbance::None => return None,
+            Disturbance::CutAll(_) => (OutageAction::Disconnect, all),
+            Disturbance::CutLink([_, server]) => (OutageAction::Disconnect, server.nodes),
+            Disturbance::Isolate { node, .. } => (OutageAction::Disconnect, vec![node]),
+            Disturbance::Empty(_) => (OutageAction::Erase, all),
+            Disturbance::Move(_) => (OutageAction::Move, all),
+            Disturbance::Down(_) | Disturbance::KillMember(_) | Disturbance::KillAll(_) => {
+                (OutageAction::Kill, all)
+            }
+        };
+        let roster = Roster::new(&plan.cluster, &[]);
+        let found = nodes.iter().filter_map(|node| roster.find(node));
+        let mut kinds = Vec::from_iter(found.map(|node| kind_of(node, &roster).to_string()));
+        kinds.dedup();
+        Some(OutageRecipe { action, kinds, length: outage.length })
+    }
 }
 
 /// Follows a script without sending anything, as if every request succeeded.

@@ -1,10 +1,7 @@
-//! Formats a [`Comparison`] as columns of text, for the command line and the terminal UI.
+//! Formats the differences of a [`Comparison`] as columns of text, for the command line and the terminal UI.
 
 use squall_engine::sim::{Comparison, StepDetail};
 use squall_explore::text::{to_single_line, truncate_end, wrap_words};
-
-/// How many lines a colliding step gets, unless it is shown whole.
-const COLLIDING_LINES_MAX: usize = 3;
 
 /// Returns the width of each of `count` columns.
 fn column_width(count: usize, width: usize) -> usize {
@@ -40,55 +37,6 @@ pub fn list_colliding_lines(comparison: &Comparison) -> Vec<String> {
     lines.sort();
     lines.dedup();
     lines
-}
-
-pub(crate) fn format_headings(comparison: &Comparison, width: usize) -> String {
-    format_cells(&Vec::from_iter(comparison.requests.iter().map(String::as_str)), width)
-}
-
-/// Formats a step in the column of its request, or across all if that is unknown. A step that
-/// collides has a `*`, and its source line. A whole one also has the lines of the callers.
-pub(crate) fn format_step(
-    comparison: &Comparison,
-    index: usize,
-    width: usize,
-    is_whole: bool,
-) -> Vec<String> {
-    let ((request, text), detail) = (&comparison.steps[index], detail_of(comparison, index));
-    let count = if request.is_some() { comparison.requests.len() } else { 1 };
-    let room = column_width(count, width).saturating_sub(2);
-    let mut lines = vec![text.clone()];
-    if is_whole || detail.collides {
-        lines = wrap(detail.whole.as_ref().filter(|_| is_whole).unwrap_or(text), room);
-        if !is_whole && lines.len() > COLLIDING_LINES_MAX {
-            let rest = lines.split_off(COLLIDING_LINES_MAX - 1);
-            lines.push(rest.join(" "));
-        }
-        for (depth, line) in
-            detail.lines.iter().enumerate().filter(|(depth, _)| is_whole || *depth == 0)
-        {
-            lines.extend(wrap(&format!("{} {line}", if depth == 0 { "at" } else { "from" }), room));
-        }
-    }
-    let format_line = |(number, line): (usize, &String)| {
-        let line = match number {
-            0 if detail.collides => format!("* {line}"),
-            0 => line.clone(),
-            _ => format!("  {line}"),
-        };
-        let cell = |column| if column == request.unwrap_or(0) { line.as_str() } else { "" };
-        format_cells(&Vec::from_iter((0..count).map(cell)), width)
-    };
-    lines.iter().enumerate().map(format_line).collect()
-}
-
-/// Returns a column for each request.
-#[must_use]
-pub fn format_steps(comparison: &Comparison, width: usize) -> Vec<String> {
-    let headings = comparison.requests.first().map(|_| format_headings(comparison, width));
-    let steps =
-        (0..comparison.steps.len()).flat_map(|index| format_step(comparison, index, width, false));
-    headings.into_iter().chain(steps).collect()
 }
 
 /// Formats a row of the table of differences.

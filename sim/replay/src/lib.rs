@@ -4,6 +4,8 @@
 //! All views are computed from a [`Recording`]. No code in this crate depends on a specific
 //! protocol, and only the terminal module interacts with the host.
 
+#[doc(hidden)]
+pub mod call_tree;
 mod causality;
 #[doc(hidden)]
 pub mod comparison;

@@ -60,7 +60,7 @@ pub(crate) fn rows_show_a_lost_update_that_no_read_does() {
         .replace(r#"| call("GET /")[1]"#, r#"| call("GET /")[1] | {"sent": 0}"#);
     fs::write(project.0.join("faulty.py"), racy).expect("cannot write the server");
     let sweep = format!("{PAIRS} --stop-after 1 --set checks.deny=['rows-differ']");
-    let found = "The row `sent` of the table `numbers` has 1 in `value`";
+    let found = "the row `sent` of the table `numbers` has 1 in `value`";
     project.expect(&sweep, 1, &[found, "No read shows this"]);
 }
 

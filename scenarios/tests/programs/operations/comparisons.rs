@@ -35,7 +35,7 @@ pub(crate) fn pairs_find_a_lost_update_whose_fix_verifies() {
     project.expect(
         &format!("run {repro}"),
         1,
-        &["| * to store1: PUT /stock?n=9", "article/stock | 9 | 8"],
+        &["* B shop1 → store1: PUT /stock?n=9", "article/stock | 9 | 8"],
     );
     let fixed = STOCK.replace("\"shop\"], ", "\"shop\"], environment.FIXED = '1', ");
     fs::write(project.0.join("it.toml"), fixed).expect("cannot write the scenario");

@@ -56,7 +56,7 @@ pub(crate) fn exception_of_a_race_is_a_failure_unless_it_is_allowed() {
     project.expect(
         &format!("{PAIRS} BUG=raises"),
         1,
-        &["workload/panic", "the locker is taken", "and B (`POST /lockers/"],
+        &["workload/panic", "the locker is taken", "`POST /lockers/", "and B got"],
     );
     project.expect("verify squall-out", 1, &["STILL FAILS"]);
     project.expect(
@@ -84,7 +84,7 @@ pub(crate) fn crash_in_the_trial_is_a_failure_with_its_request() {
         // This sweep stores the trial. The crashes of that are repeated even after the deadline.
         project.expect(&format!("sweep it.toml --seeds 1 --jobs 1 {settings}"), 0, &[]);
         project.expect(
-            &format!("test it.toml --jobs 1 --for 1ns {settings}"),
+            &format!("test it.toml --jobs 1 --for 1ns --verbose {settings}"),
             code,
             &[text, "POST /service", "3 of 4 operations"],
         );

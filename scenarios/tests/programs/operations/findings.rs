@@ -28,7 +28,7 @@ pub(crate) fn exported_script_shows_the_race_until_it_is_fixed() {
     let scenario = project.expect("describe programs/gift-cards --toml", 0, &[]);
     fs::write(project.0.join("it.toml"), &scenario).expect("cannot write the scenario");
     let message = [
-        "has 70 in `/balance`, but the nearest sequential run, A then B, has 40.",
+        "has 70 in `/balance`. If B is sent after A has ended, the result is 40.",
         "wrote `cards.db` between",
         "of the table `cards` has 70 in `balance`",
     ];
@@ -39,7 +39,7 @@ pub(crate) fn exported_script_shows_the_race_until_it_is_fixed() {
         "| `show/balance` | `40` | `70` |",
     ];
     project.expect(&format!("export {trace} --format markdown"), 0, &issue);
-    let screen = ["* on shop1: write to cards.db", "show/balance | 70 | 40"];
+    let screen = ["* A shop1: write to cards.db", "show/balance | 70 | 40"];
     project.expect(&format!("replay {trace} --headless --size 80x24"), 0, &screen);
 
     let script = project.expect(&format!("export {trace} --format python"), 0, &["def main("]);

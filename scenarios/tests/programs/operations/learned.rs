@@ -29,8 +29,8 @@ pub(crate) fn experiments_send_single_fields_etags_and_swapped_ids() {
     let project = board("learned");
     for (operation, text) in [
         ("put", "get/"),
-        ("patch", "has status 412 and status 200"),
-        ("link", "has status 200 and status 409"),
+        ("patch", "the result is status 412 and status 200"),
+        ("link", "the result is status 200 and status 409"),
     ] {
         let others = Vec::from_iter(OPERATIONS.into_iter().filter(|own| *own != operation));
         let ignore = format!("--set config.compare.ignore=['{}']", others.join("','"));

@@ -120,7 +120,9 @@ pub(crate) fn worker_that_does_not_subscribe_again_is_stuck_until_it_is_fixed() 
         json!({ "failed": ["add"], "hung": [], "unsettled": [], "recovered_within": null });
     assert_eq!(*broker, json!({ "callers": ["api", "worker"], "outage": outage }));
     project.expect(&format!("run {repro} --trace outage.trace"), 1, &texts[..1]);
-    project.expect("export outage.trace --format markdown", 0, &texts[..1]);
+    let links = [texts[0], "* worker → api", "after: no open connection; sends no call"];
+    project.expect("export outage.trace --format markdown", 0, &links);
+    project.expect("replay outage.trace --headless --size 80x24", 0, &links);
     project.expect("report squall-out --quick", 0, &[]);
     let index = fs::read_to_string(project.0.join("squall-out/index.html")).expect("a report");
     assert!(index.contains(">not working after its return</text>"), "{index}");
@@ -187,7 +189,7 @@ pub(crate) fn seed_ends_with_concurrent_writes_that_must_settle() {
 pub(crate) fn seed_that_recovers_late_warns_unless_the_limit_is_declared() {
     let derived = "config.operations.add = { derived = true,";
     let operations = OPERATIONS.replace("config.operations.add = {", derived);
-    let run = "run it.toml --seed 1 --no-shrink";
+    let run = "run it.toml --seed 1";
     let late = project("seed", "backs-off", &[ORDERS, &operations, RESTART]);
     late.expect(run, 0, &["slow-recovery", "ends within another 20m"]);
     late.expect(&format!("{run} --set checks.recovers_within=30s"), 1, &["serves"]);
@@ -229,7 +231,8 @@ pub(crate) fn race_uses_two_members() {
     let claim =
         "config.operations.claim = { http = 'PATCH /items/{id}', args.id.result = 'add/id' }";
     let project = project("claims", "none", &[NOTES, OPERATIONS, claim]);
-    let text = "Both requests succeeded, although in sequence one fails";
+    let text =
+        "B got status 200. If B is sent after A has ended, the result is status 200 and status 409";
     let has_race = |summary: &Value| summary["test"]["warnings"].to_string().contains(text);
     let [_, warnings] = run_until(&project, "", &has_race);
     let repro = find(&warnings, "workload/unreplicated-write", &[text]);

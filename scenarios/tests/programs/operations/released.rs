@@ -10,15 +10,31 @@ use std::process::Command;
 
 /// Each stored repro, and the parts of its violation that no random id is part of.
 const REPROS: [(&str, &[&str]); 4] = [
-    ("simultaneous.json", &["has 9 in `/stock`", "A then B, has 8", "Both were sent at once"]),
-    ("held.json", &["has 15 in `/stock`", "A then B, has 14", "A was held between"]),
-    ("fault.json", &["has 0 in `/stock`", "A alone, has 10", "store1 was killed after the reply"]),
+    (
+        "simultaneous.json",
+        &["has 9 in `/stock`", "after A has ended, the result is 8", "Both were sent at once"],
+    ),
+    (
+        "held.json",
+        &["has 15 in `/stock`", "after A has ended, the result is 14", "A was held between"],
+    ),
+    (
+        "fault.json",
+        &[
+            "has 0 in `/stock`",
+            "If nothing disturbs A, the result is 10",
+            "store1 was killed after the reply",
+        ],
+    ),
     ("rollout.json", &["rollout: refused", "failed requests: 2,"]),
 ];
 
 /// The repros of a hold, a background fault and a warning in the stored test of the depot.
 const DEPOT_REPROS: [(&str, &[&str]); 3] = [
-    ("test/failures/0-16268ae50a20e88a.json", &["has 1 in `/parcels`", "A then B, has 2"]),
+    (
+        "test/failures/0-16268ae50a20e88a.json",
+        &["has 1 in `/parcels`", "after A has ended, the result is 2"],
+    ),
     ("test/failures/0-0d4a2456f8adacbd.json", &["has 2 in `/stage`", "depot1 was killed before"]),
     ("test/warnings/depot+workload.partial-effect+42643e8c.json", &["has 1 in `/paid`"]),
 ];
@@ -117,7 +133,11 @@ pub(crate) fn repros_of_a_hold_a_background_fault_and_a_warning_keep_their_viola
 pub(crate) fn repro_with_a_recorded_login_keeps_its_violation() {
     let project =
         add_released(recordings::wiki("released-login"), &["eb97948/recorded-login.json"]);
-    assert_reproduces(&project, "recorded-login.json", &["has status 302 and status 200"]);
+    assert_reproduces(
+        &project,
+        "recorded-login.json",
+        &["the result is status 302 and status 200"],
+    );
 }
 
 /// Returns the signature and the cause of each failure and warning of a test.

@@ -64,8 +64,10 @@ pub(crate) fn test_repeats_its_findings_and_has_a_baseline() {
     project.expect(&format!("{TEST} --only /ordrs"), 2, &["did you mean `/orders`?"]);
     run_to_end(&project, "", "squall-out");
     let again = format!("{TEST} --for 1ns");
-    let texts = ["2 of 2 operations work", "has 9 in `/stock`", "article/stock: order+order"];
+    let texts = ["2 of 2 operations work", "has 9 in `/stock`", "1 failure Lost update: POST"];
     let output = project.expect(&again, 1, &texts);
+    assert!(!output.contains("article/stock: order+order"), "{output}");
+    let output = project.expect(&format!("{again} --verbose"), 1, &["article/stock: order+order"]);
     let headline = read_result(&project, "squall-out")["headline"].take();
     let headline = headline.as_str().expect("the headline is a text");
     assert!(headline.starts_with("1 failure in ") && output.contains(headline), "{output}");
@@ -86,6 +88,36 @@ pub(crate) fn test_repeats_its_findings_and_has_a_baseline() {
     let known = fs::read_to_string(&baseline).expect("the baseline is written");
     fs::write(&baseline, known.replace("order+order", "order+other")).expect("cannot write");
     project.expect(&format!("{again} --baseline known.json"), 1, &["1 failure in"]);
+}
+
+pub(crate) fn finding_is_printed_with_its_repro_while_the_test_runs_and_keeps_its_number() {
+    let project = project("test-live", STOCK);
+    project.expect("replay 1", 2, &["or the number of a finding after"]);
+    let mut child = Command::new(env!("CARGO_BIN_EXE_squall"))
+        .args(format!("{TEST} --for 1h").split_whitespace())
+        .current_dir(&project.0)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("squall starts");
+    let output = BufReader::new(child.stdout.take().expect("a pipe"));
+    let mut lines = output.lines().map(|line| line.expect("a line"));
+    let title = lines.find(|line| !line.is_empty());
+    let repro = lines.find(|line| line.ends_with(".json")).expect("a repro is named");
+    let has_repro = project.0.join(repro.trim()).is_file();
+    kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).expect("squall is running");
+    let summary = Vec::from_iter(lines).join("\n");
+    child.wait().expect("squall ends");
+    assert_eq!(title.as_deref(), Some("failure 1: Lost update [workload/no-serial-order]"));
+    assert!(has_repro && summary.contains(" replay 1\n"), "{summary}");
+
+    let tree = ["client → shop1: POST /orders", "shop1 → store1: GET /stock", "⇒ 200"];
+    project.expect("replay 1 --headless --size 80x24", 0, &tree);
+    project.expect("export 1 --format markdown", 0, &tree);
+    project.expect("verify 1", 1, &["STILL FAILS"]);
+    project.expect("replay 99", 2, &["has the findings 1 to"]);
+    fs::write(project.0.join("1"), "{").expect("cannot write the file");
+    project.expect("export 1 --format markdown", 2, &[]);
 }
 
 pub(crate) fn warning_of_a_shard_has_a_repro_after_the_merge() {

@@ -152,6 +152,18 @@ impl Command {
         self
     }
 
+    /// Returns the arguments that can be the number of a finding.
+    pub(crate) fn list_repros(&mut self) -> &mut [String] {
+        match self {
+            Command::Replay(ReplayArgs { source, .. })
+            | Command::Export(ExportArgs { source, .. }) => {
+                std::slice::from_mut(&mut source.source)
+            }
+            Command::Verify(options) => &mut options.paths,
+            _ => &mut [],
+        }
+    }
+
     pub(crate) fn describes_runs_as_text(&self) -> bool {
         match self {
             Command::Run(options) => !options.json,

@@ -33,9 +33,9 @@ const ARCHIVE_NOTE: &str =
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(crate) struct VerifyArgs {
-    /// Repros, or directories of repros such as the results of a sweep.
+    /// Repros, numbers of findings in the last test, or directories such as the results of a sweep.
     #[arg(value_name = "REPRO|DIR", required = true)]
-    paths: Vec<String>,
+    pub(crate) paths: Vec<String>,
     /// Store in each repro how often its variants fail. Use this on a build that has the bug. It
     /// runs one variant at a time.
     #[arg(long, conflicts_with = "out", help_heading = heading::ANALYSIS)]

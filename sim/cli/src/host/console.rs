@@ -184,6 +184,7 @@ pub struct OutputStyle {
 const MIN_COLUMNS: u16 = 40;
 /// The maximum number of lines that one message may occupy on a terminal.
 const MAX_MESSAGE_LINES: usize = 6;
+const MAX_FINDING_LINES: usize = 16;
 
 impl OutputStyle {
     pub(crate) fn new(color: Color, console: &Console<'_>) -> OutputStyle {
@@ -227,9 +228,18 @@ impl OutputStyle {
     /// Wraps a message and indents each line by `indent` spaces. On a terminal, long messages are
     /// truncated.
     pub(crate) fn wrap_message(self, text: &str, indent: usize) -> Vec<String> {
+        self.wrap_within(text, indent, MAX_MESSAGE_LINES)
+    }
+
+    /// Like [`OutputStyle::wrap_message`], for the longer message of an experiment.
+    pub(crate) fn wrap_finding(self, text: &str, indent: usize) -> Vec<String> {
+        self.wrap_within(text, indent, MAX_FINDING_LINES)
+    }
+
+    fn wrap_within(self, text: &str, indent: usize, lines: usize) -> Vec<String> {
         let width = self.wrap_width() - indent;
         let text = match self.columns {
-            Some(_) => truncate_middle(text, width * MAX_MESSAGE_LINES),
+            Some(_) => truncate_middle(text, width * lines),
             None => text.to_string(),
         };
         let indent = " ".repeat(indent);

@@ -25,7 +25,7 @@ const DERIVED_HEADER: &str = "\n[derived.config]\n";
 /// How long a program may compute without blocking while operations are tried.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(300);
 /// The time between two lines of progress, if they do not go to a terminal.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 /// The limits on the directory entries and the bytes of a file that are searched for a description.
 const SEARCH_MAX: (usize, u64) = (2_000, 4 << 20);
 
@@ -91,34 +91,61 @@ pub(crate) fn add_operations(
 struct ProgressReporter<'a, 'c> {
     limit: Option<TrialLimit<'a>>,
     console: &'a mut Console<'c>,
+    /// The job of the trial's runs, which names the nodes that a boot waits for.
+    job: Job,
+    /// The text on the terminal, and when the latest line was written to a log.
+    status: String,
     last_line: Duration,
     has_booted: bool,
     /// Whether this command has seen the first step. One that continues a trial postpones nothing.
     may_postpone: bool,
+    has_postponed: bool,
 }
 
 impl<'a, 'c> ProgressReporter<'a, 'c> {
     fn new(limit: Option<TrialLimit<'a>>, console: &'a mut Console<'c>) -> Self {
         let last_line = (console.clock)();
-        ProgressReporter { limit, console, last_line, has_booted: false, may_postpone: false }
+        let (job, status) =
+            (limit.map(|limit| limit.job.clone()).unwrap_or_default(), String::new());
+        ProgressReporter {
+            limit,
+            console,
+            job,
+            status,
+            last_line,
+            has_booted: false,
+            may_postpone: false,
+            has_postponed: false,
+        }
     }
 
-    /// A `total` of 0 announces a boot.
+    fn show(&mut self, status: String) {
+        let now = (self.console.clock)();
+        if !self.console.err_is_terminal && now.saturating_sub(self.last_line) >= PROGRESS_INTERVAL
+        {
+            self.console.eprint_line(&status);
+            self.last_line = now;
+        } else if status != self.status {
+            self.console.show_progress(&status);
+        }
+        self.status = status;
+    }
+
+    /// A `total` of 0 announces a boot, or reports a step of it.
     fn on_progress(&mut self, done: usize, total: usize) -> ControlFlow<()> {
         if total == 0 {
             if !std::mem::replace(&mut self.has_booted, true) {
                 self.console.eprint_line("api: booting once without faults, to try each operation");
             }
+            let awaited = self.job.progress();
+            if !awaited.is_empty() {
+                self.show(format!("api: waiting for {awaited}"));
+            }
             return ControlFlow::Continue(());
         }
-        let (now, line) = ((self.console.clock)(), format!("api: step {done} of at least {total}"));
-        self.console.show_progress(&line);
-        if !self.console.err_is_terminal && now.saturating_sub(self.last_line) >= PROGRESS_INTERVAL
-        {
-            self.console.eprint_line(&line);
-            self.last_line = now;
-        }
-        self.may_postpone |= done == 1;
+        self.show(format!("api: step {done} of at least {total}"));
+        let now = (self.console.clock)();
+        self.may_postpone = !self.has_postponed && (self.may_postpone || done == 1);
         let must_stop = self.limit.is_some_and(|limit| {
             (limit.is_due)() || self.may_postpone && now >= limit.postpones_at
         });
@@ -134,7 +161,7 @@ impl<'a, 'c> ProgressReporter<'a, 'c> {
     ) -> Result<Derivation, ScenarioError> {
         let operations = subject.declared_operations().expect("the caller has checked the subject");
         let nodes = Roster::new(&document.scenario()?.cluster, &[]).node_names();
-        let handles = RunHandles::default().with_job(self.limit.map(|limit| limit.job));
+        let handles = RunHandles::default().with_job(Some(&self.job));
         let watchdog = create_hang_watchdog(HANDLER_TIMEOUT);
         let mut executor =
             Executor::new(subject, self.console.clock, watchdog).with_handles(&handles);
@@ -148,6 +175,13 @@ impl<'a, 'c> ProgressReporter<'a, 'c> {
 fn store(stored: &StoredTrials, document: &Document, state: &Value, console: &mut Console<'_>) {
     if let Err(problem) = stored.write(document.name(), state) {
         console.eprint_line(&format!("squall: warning: the trial is not kept: {problem}"));
+    }
+}
+
+pub(crate) fn print_trial(report: &[String], console: &mut Console<'_>) {
+    for (index, line) in report.iter().enumerate() {
+        let prefix = if index == 0 { "api: " } else { "" };
+        console.eprint_line(&format!("{prefix}{}", escape_newlines(line)));
     }
 }
 
@@ -179,7 +213,7 @@ pub(crate) fn derive(
         store(stored, &document, &first_part.state, reporter.console);
         let mut state = first_part.state.clone();
         state["skips_guesses"] = true.into();
-        reporter.may_postpone = false;
+        reporter.has_postponed = true;
         derivation = reporter.run(subject, &document, &state);
     }
     let has_booted = reporter.has_booted;
@@ -203,9 +237,9 @@ pub(crate) fn derive(
     if derivation.was_stopped {
         return Ok(Derived { document: None, derivation });
     }
-    for (index, line) in derivation.report.iter().enumerate() {
-        let prefix = if index == 0 { "api: " } else { "" };
-        console.eprint_line(&format!("{prefix}{}", escape_newlines(line)));
+    // A test decides itself how much of the report it shows.
+    if limit.is_none() {
+        print_trial(&derivation.report, console);
     }
     let derived = format_config("derived.config", derivation.config.clone());
     let text = format!("{}{DERIVED_HEADER}{derived}", document.text());

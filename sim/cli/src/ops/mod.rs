@@ -7,6 +7,7 @@ pub(crate) mod determinism;
 pub(crate) mod exec_repro;
 pub(crate) mod explanation;
 pub(crate) mod failing_run;
+pub(crate) mod finding_numbers;
 pub(crate) mod inputs;
 pub(crate) mod inspection;
 pub(crate) mod junit_results;

@@ -16,6 +16,17 @@ pub(crate) const WARNINGS_DIRECTORY: &str = "warnings";
 pub(crate) struct TestResult {
     /// The verdict and the coverage, in one line.
     pub(crate) headline: String,
+    /// The findings in the order of their numbers, from 1.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) headings: Vec<Heading>,
+    /// How many of `headings` were printed during the search.
+    #[serde(skip)]
+    pub(crate) printed: usize,
+    #[serde(skip)]
+    pub(crate) is_verbose: bool,
+    /// The report of the API trial.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) trial: Vec<String>,
     pub(crate) notices: Vec<Notice>,
     pub(crate) coverage: Covered,
     /// The number of ordinary seeds that have run with the current programs.
@@ -36,6 +47,9 @@ pub(crate) struct TestResult {
     pub(crate) lines: BTreeMap<String, Vec<String>>,
     /// Facts about the programs that are no findings.
     pub(crate) notes: BTreeSet<String>,
+    /// The notes that name something which experiments cannot test.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) limits: BTreeSet<String>,
     /// Whether the first of the summary's lanes has experiments. The last one has the seeds.
     pub(crate) has_experiments: bool,
     /// Whether the scenario lacks the reads or writes for any other experiment.
@@ -52,6 +66,18 @@ pub(crate) struct TestResult {
     /// The codes of the notices that `checks.allow` and `checks.deny` cover.
     pub(crate) allowed: Vec<String>,
     pub(crate) denied: Vec<String>,
+}
+
+/// How a report introduces a finding.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Heading {
+    pub(crate) stem: String,
+    pub(crate) signature: String,
+    pub(crate) is_warning: bool,
+    /// The kind of harm, such as `Lost update`.
+    pub(crate) title: String,
+    /// What the run has tried, such as `PATCH /items/{id} twice at once`.
+    pub(crate) caption: String,
 }
 
 /// A gap in the coverage, or a warning of the runs.
@@ -129,9 +155,12 @@ impl TestResult {
         let text = files::read(&path).map_err(CliError::Usage)?;
         let SummaryFile { test } = serde_json::from_str(&text)
             .map_err(|error| invalid(format!("not a summary: {error}")))?;
-        let mut warnings = test.iter().flat_map(|result| &result.warnings);
-        if let Some(warning) = warnings.find(|own| own.stem.contains(std::path::is_separator)) {
-            return Err(invalid(format!("`{}` is not a file name", warning.stem)));
+        let warnings = test.iter().flat_map(|result| &result.warnings).map(|warning| &warning.stem);
+        let headings = test.iter().flat_map(|result| &result.headings).map(|heading| &heading.stem);
+        if let Some(stem) =
+            warnings.chain(headings).find(|stem| stem.contains(std::path::is_separator))
+        {
+            return Err(invalid(format!("`{stem}` is not a file name")));
         }
         Ok(test)
     }

@@ -32,7 +32,8 @@ use squall_explore::shrink::SettingChange;
 use squall_explore::story::{self, Story};
 use squall_explore::text::{to_single_line, truncate_middle};
 use squall_explore::{FinishedRun, ObservationTotals, RunVerdict, advice};
-use squall_replay::comparison::{format_differences, format_steps};
+use squall_replay::call_tree::format_tree;
+use squall_replay::comparison::format_differences;
 use std::collections::BTreeMap;
 
 /// Explains the marks of a failure excerpt.
@@ -304,12 +305,15 @@ fn format_violation(
     if !message.ends_with(['.', '?', '!']) {
         message.push('.');
     }
-    lines.extend(paint.wrap_message(&message, 2));
+    let comparison = input.run.report.outcome.stats.observations().comparison;
+    let wrap =
+        if comparison.is_some() { OutputStyle::wrap_finding } else { OutputStyle::wrap_message };
+    lines.extend(wrap(paint, &message, 2));
     if let Some(advice) = advice::for_panic(input.run) {
         lines.extend(paint.wrap_message(&format!("{advice}."), 2));
     }
-    let comparison = input.run.report.outcome.stats.observations().comparison.unwrap_or_default();
-    for format in [format_steps, format_differences] {
+    let comparison = comparison.unwrap_or_default();
+    for format in [format_tree, format_differences] {
         let table = format(&comparison, paint.wrap_width() - 2);
         lines.extend(table.first().map(|_| String::new()));
         lines.extend(table.iter().map(|line| format!("  {line}")));

@@ -150,17 +150,21 @@ impl Protos {
     /// Returns a response as JSON, with the field names of the `.proto` file and default values.
     pub fn decode_response(&self, method: &str, bytes: &[u8]) -> Option<Value> {
         let message = DynamicMessage::decode(self.method(method).ok()?.output(), bytes).ok()?;
-        let options = SerializeOptions::new()
-            .use_proto_field_name(true)
-            .skip_default_fields(false)
-            .stringify_64_bit_integers(false);
-        // An `Any` of an unknown type has no JSON form.
-        Some(
-            message
-                .serialize_with_options(serde_json::value::Serializer, &options)
-                .unwrap_or("(no JSON form)".into()),
-        )
+        Some(to_json(&message, SerializeOptions::new().skip_default_fields(false)))
     }
+
+    /// Returns a request as JSON, with only the fields that it has.
+    pub fn decode_request(&self, method: &str, bytes: &[u8]) -> Option<Value> {
+        let message = DynamicMessage::decode(self.method(method).ok()?.input(), bytes).ok()?;
+        Some(to_json(&message, SerializeOptions::new()))
+    }
+}
+
+fn to_json(message: &DynamicMessage, options: SerializeOptions) -> Value {
+    let options = options.use_proto_field_name(true).stringify_64_bit_integers(false);
+    // An `Any` of an unknown type has no JSON form.
+    let json = message.serialize_with_options(serde_json::value::Serializer, &options);
+    json.unwrap_or("(no JSON form)".into())
 }
 
 /// Removes all that can refer to a missing import, except for the types of fields.

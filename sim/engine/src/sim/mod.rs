@@ -49,8 +49,8 @@ pub use pending::PendingEntry;
 pub use send_log::SentMessage;
 pub use stats::{BoundKey, BoundSeries, CrashLosses, Crossing, MeasureKind, SeriesPoint};
 pub use stats::{
-    Comparison, EndedProcess, ErrorCounts, Observations, ObservedFailure, Outage, RepeatedLine,
-    RouteAvailability, RouteStats, StepDetail, StuckLink, UnresolvedName,
+    CallRow, Comparison, EndedProcess, ErrorCounts, Observations, ObservedFailure, Outage,
+    RepeatedLine, RouteAvailability, RouteStats, StepDetail, StuckLink, UnresolvedName,
 };
 pub use stats::{
     DerivedValue, KindStats, MeasureSeries, MeasureStats, PhaseStats, PhaseValue, SampleSummary,

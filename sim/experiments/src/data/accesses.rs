@@ -100,7 +100,7 @@ impl Access {
 impl Step {
     /// Returns true for an undecoded send beside decoded calls to the same node. It is a part of
     /// one of those, or a frame that controls the flow, such as a `PING` of HTTP/2.
-    pub(super) fn is_framing(&self, steps: &[Step]) -> bool {
+    pub(crate) fn is_framing(&self, steps: &[Step]) -> bool {
         self.call.is_none()
             && self.syscall.is_none()
             && steps.iter().any(|other| other.node == self.node && other.call.is_some())

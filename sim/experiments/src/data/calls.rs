@@ -70,12 +70,27 @@ pub struct Delivery {
     pub body: traffic::Payload,
 }
 
+/// What a step that is no work of a program reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Remark {
+    /// A request has reached the node.
+    Arrival,
+    Reply,
+    /// A hold, a pause or a delay begins or ends, or the client hangs up.
+    Hold,
+    /// A node is killed or a connection breaks, which ends calls without a response.
+    Fault,
+}
+
 /// A downstream call, a delivery, a file operation, a reply or a fault.
 #[derive(Clone, Debug, Default)]
 pub struct Step {
     /// The client whose request has caused the step, if that is known.
     pub client: Option<u32>,
     pub point: Option<Point>,
+    pub remark: Option<Remark>,
+    /// How many calls wait for this step, including the request. It is 0 if its cause is unknown.
+    pub depth: u8,
     /// The node that gets the call, or that has the file.
     pub node: String,
     /// The node that makes the call.

@@ -21,14 +21,14 @@ mod verdict;
 
 pub(crate) use accesses::{Access, list_accesses, trim_accesses};
 pub use calls::{
-    Call, CallRecord, Delivery, FileUse, GoServer, Member, NO_SESSION, Step, TrialCrash,
+    Call, CallRecord, Delivery, FileUse, GoServer, Member, NO_SESSION, Remark, Step, TrialCrash,
 };
 pub(crate) use discovery::{Discovery, Place, ScreenedPair, Survey, Suspect, Transport};
 pub use experiment::{CLIENTS, Experiment};
 pub(crate) use experiment::{Group, Identity, Request, identify, name_operations};
 pub(crate) use new_work::{
-    Acceptance, Content, Evidence, Expectation, Facts, Harm, Probe, ReadKey, RoundResult,
-    ServiceCall, Symptom, Symptoms, WorkReport,
+    Acceptance, Content, Evidence, Expectation, Facts, Harm, LinkState, Probe, ReadKey,
+    RoundResult, ServiceCall, Symptom, Symptoms, WorkReport,
 };
 pub use new_work::{Link, WorkProfile};
 pub(crate) use operations::{

@@ -185,6 +185,14 @@ pub(crate) struct RoundResult {
     pub(crate) violations: BTreeSet<String>,
 }
 
+/// What the links between the services carry in some rounds.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LinkState {
+    /// The client and the server of each connection that is open after those rounds.
+    pub(crate) connections: Vec<(String, String)>,
+    pub(crate) calls: BTreeSet<ServiceCall>,
+}
+
 /// The result of the rounds that follow a fault.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WorkReport {
@@ -196,9 +204,8 @@ pub(crate) struct WorkReport {
     /// When an outage has ended, and the rounds since then. The last one is the check's result.
     pub(crate) returned_at: Time,
     pub(crate) rounds: Vec<RoundResult>,
-    /// The open connections by client and server, before an outage and after the last round.
-    pub(crate) earlier_links: Vec<(String, String)>,
-    pub(crate) open_links: Vec<(String, String)>,
+    /// The links before an outage, at its end, and in the last round.
+    pub(crate) links: [LinkState; 3],
     /// Whether the last round had no symptom at all.
     pub(crate) is_clean: bool,
 }

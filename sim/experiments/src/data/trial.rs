@@ -190,6 +190,8 @@ pub struct Trial {
     /// The replies to the requests, by client.
     pub(crate) replies: BTreeMap<u32, Reply>,
     pub(crate) steps: Vec<Step>,
+    /// The steps between `steps` and the reads, if an experiment with a fault is located.
+    pub(crate) later_steps: Vec<Step>,
     /// The time from the first request to the last reply. References lack it.
     pub(crate) duration: Span,
     /// The node at which the hold or the fault took place.

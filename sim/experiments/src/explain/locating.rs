@@ -14,20 +14,36 @@ fn count_calls(steps: &[Step]) -> usize {
 impl Judge<'_> {
     /// Returns `trial` with located steps. It keeps its own if the repetition has failed.
     pub(crate) fn locate(&self, trial: &Trial) -> Result<Trial, PlanError> {
-        let experiment = Experiment { locates: true, ..self.experiment.clone() };
         let mut trial = trial.clone();
-        if let Some(repeated) = self.run_control(&experiment)? {
-            let mut steps = repeated.steps.clone();
-            remove_polls(self, &mut steps)?;
-            if repeated.has_same_classes(&trial) && count_calls(&steps) == count_calls(&trial.steps)
-            {
-                trial.steps = steps;
-            }
+        if let Some(repeated) = self.run_located(&self.experiment)?
+            && repeated.has_same_classes(&trial)
+            && count_calls(&repeated.steps) == count_calls(&trial.steps)
+        {
+            (trial.steps, trial.later_steps) = (repeated.steps, repeated.later_steps);
         }
-        remove_noise(&mut trial.steps);
-        merge_file_steps(&mut trial.steps);
-        skip_helpers(&mut trial.steps);
+        trial.tidy_steps();
         Ok(trial)
+    }
+
+    /// Runs the requests of an experiment with source lines, and removes the polls from its steps.
+    pub(super) fn run_located(&self, experiment: &Experiment) -> Result<Option<Trial>, PlanError> {
+        let experiment = Experiment { locates: true, ..experiment.clone() };
+        let Some(mut trial) = self.run_control(&experiment)?.as_deref().cloned() else {
+            return Ok(None);
+        };
+        remove_polls(self, &mut trial.steps)?;
+        remove_polls(self, &mut trial.later_steps)?;
+        Ok(Some(trial))
+    }
+}
+
+impl Trial {
+    pub(crate) fn tidy_steps(&mut self) {
+        for steps in [&mut self.steps, &mut self.later_steps] {
+            remove_noise(steps);
+            merge_file_steps(steps);
+            skip_helpers(steps);
+        }
     }
 }
 

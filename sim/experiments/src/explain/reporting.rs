@@ -1,8 +1,6 @@
 //! Writes the failure of a trial that equals no sequential run: the harm, and then its cause.
 
-use super::wording::{
-    DIFFERENCES_MAX, capitalize, describe_harm, describe_order, describe_replies,
-};
+use super::wording::{DIFFERENCES_MAX, capitalize, describe_harm, describe_order, name_harm};
 use super::{collisions, steps};
 use crate::compare::differences::Difference;
 use crate::compare::judge::{Allowed, Judge, Nearest, Reading};
@@ -49,16 +47,20 @@ impl Judge<'_> {
         let collision = collisions::find(&located.steps, &facts);
         let colliding = collision.as_ref().map_or(&[][..], |collision| &collision.steps);
         steps::store(&located.steps, Some(colliding), &mut verdict.comparison);
+        verdict.comparison.calls = self.compare_calls(&located, colliding)?;
+        let origins = self.find_origins(trial, &nearest.reference, first)?;
+        if trial.replies.len() == 2 && !self.experiment.has_fault && first.table.is_none() {
+            verdict.comparison.title = name_harm(trial, first, origins).map(String::from);
+        }
         let mut differences = differences.clone();
         let new_rows = if first.table.is_some() { &[] } else { &rows[..] };
-        let mut sentences = vec![describe_harm(trial, order, first)];
+        let mut sentences = vec![describe_harm(trial, order, first, origins)];
         sentences.extend(collision.as_ref().map(|collision| collision.sentence.clone()));
         if colliding.iter().any(|index| located.steps[*index].file.is_some()) {
             // The operations on SQLite's file name no table.
             sentences
                 .extend(new_rows.first().map(|row| format!("{}.", capitalize(&row.describe()))));
         }
-        sentences.extend((!first.is_status()).then(|| format!("{}.", describe_replies(trial))));
         if collision.is_none() || self.experiment.has_fault {
             sentences.extend(describe(&located));
         }

@@ -28,6 +28,19 @@ impl Call {
         }
         format!("{} [{}]", self.statement, arguments.join(", "))
     }
+
+    /// Returns the whole text of the call and of those in its pipeline, unless `short` has it.
+    pub(super) fn describe_if_longer(&self, short: &str) -> Option<String> {
+        let calls = self.with_preceding().filter(|call| call.verb != "PREPARE");
+        let text = Vec::from_iter(calls.map(Call::describe_whole)).join("; ");
+        let text = Vec::from_iter(text.split_whitespace()).join(" ").replace(char::is_control, " ");
+        let text = match text.char_indices().nth(WHOLE_CHARS_MAX) {
+            Some((end, _)) => format!("{}…", &text[..end]),
+            None => text,
+        };
+        // The body of gRPC is binary.
+        (!text.is_empty() && self.protocol != "grpc" && !short.contains(&text)).then_some(text)
+    }
 }
 
 impl Step {
@@ -47,14 +60,7 @@ impl Step {
     }
 
     fn describe_whole(&self) -> Option<String> {
-        let calls = self.call.as_ref()?.with_preceding().filter(|call| call.verb != "PREPARE");
-        let text = Vec::from_iter(calls.map(Call::describe_whole)).join("; ");
-        let text = Vec::from_iter(text.split_whitespace()).join(" ").replace(char::is_control, " ");
-        let text = match text.char_indices().nth(WHOLE_CHARS_MAX) {
-            Some((end, _)) => format!("{}…", &text[..end]),
-            None => text,
-        };
-        (!text.is_empty() && !self.text.contains(&text)).then(|| self.describe(&text))
+        Some(self.describe(&self.call.as_ref()?.describe_if_longer(&self.text)?))
     }
 }
 
@@ -93,9 +99,6 @@ pub(crate) fn list(trial: &Trial) -> Comparison {
         .iter()
         .map(|(client, reply)| format!("{}: {}", letter(*client), reply.request));
     let mut notes = trial.tables.problems.clone();
-    if !trial.tables.by_name.is_empty() {
-        notes.push("the rows of the databases are compared too".to_string());
-    }
     for Step { caller, node, .. } in trial.steps.iter().filter(|step| step.is_encrypted) {
         let note = format!(
             "the calls from {caller} to {node} are encrypted, so their holds are not ordered by \
@@ -109,8 +112,12 @@ pub(crate) fn list(trial: &Trial) -> Comparison {
             "the messages of Kafka on {node} are no steps, so only outages test their consumers"
         ));
     }
+    let limits = notes.clone();
+    if !trial.tables.by_name.is_empty() {
+        notes.push("the rows of the databases are compared too".to_string());
+    }
     let mut comparison =
-        Comparison { requests: requests.collect(), notes, ..Comparison::default() };
+        Comparison { requests: requests.collect(), notes, limits, ..Comparison::default() };
     store(&trial.steps, None, &mut comparison);
     comparison
 }

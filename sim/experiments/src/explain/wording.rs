@@ -1,5 +1,6 @@
 //! Puts differences into words.
 
+use super::introduction::Origin;
 use crate::compare::differences::{Change, Difference};
 use crate::data::{Failure, Reason, RecordedFailure, Reply, Trial, Verdict};
 
@@ -14,6 +15,7 @@ impl Verdict {
         other_side: &str,
     ) {
         self.result.failure = Some(RecordedFailure::new(reason, Vec::new()));
+        self.comparison.title = None;
         self.comparison.sides = ["this run".to_string(), other_side.to_string()];
         self.fail(reason, sentence, &[difference]);
     }
@@ -69,26 +71,36 @@ pub(crate) fn describe_order(order: &[u32]) -> String {
 }
 
 pub(crate) fn describe_replies(trial: &Trial) -> String {
-    let replies = trial.replies.iter().map(|(client, reply)| {
-        format!("{} (`{}`) got {}", letter(*client), reply.request, reply.describe_status())
-    });
+    let replies = trial
+        .replies
+        .iter()
+        .map(|(client, reply)| format!("{} got {}", letter(*client), reply.describe_status()));
     Vec::from_iter(replies).join(" and ")
 }
 
-/// Returns the kind of harm that a difference shows, if the responses alone tell that.
-fn name_harm(trial: &Trial, difference: &Difference) -> Option<&'static str> {
+/// Returns the title of a race, if its first difference tells the kind of harm.
+pub(super) fn name_harm(
+    trial: &Trial,
+    difference: &Difference,
+    [actual, expected]: [Option<Origin>; 2],
+) -> Option<&'static str> {
     let is_deletion = |reply: &Reply| reply.is_success() && reply.method == "DELETE";
+    let have_succeeded = trial.replies.values().filter(|reply| reply.is_success()).count() == 2;
     if difference.is_status() {
-        let have_succeeded = trial.replies.values().filter(|reply| reply.is_success()).count() == 2;
-        return have_succeeded.then_some("Both requests succeeded, although in sequence one fails");
+        return have_succeeded.then_some("Both requests succeed, but only one should");
     }
+    let is_number = |text: &str| text.parse::<f64>().is_ok();
+    let is_counter = is_number(&difference.actual) && is_number(&difference.expected);
     match difference.change {
-        Change::Missing => Some("Data is missing"),
-        Change::Error => Some("A read fails"),
-        Change::Value if difference.is_extra && trial.replies.values().any(is_deletion) => {
-            Some("Data has outlived a deletion")
+        Change::Missing => Some("Data is missing after a race"),
+        Change::Error => Some("A read fails after a race"),
+        Change::Value if difference.is_extra => {
+            trial.replies.values().any(is_deletion).then_some("Data outlives its deletion")
         }
-        Change::Value => None,
+        Change::Value => {
+            let is_lost = is_counter || actual == Some(Origin::Old) || expected.is_some();
+            (have_succeeded && is_lost).then_some("Lost update")
+        }
     }
 }
 
@@ -97,13 +109,29 @@ pub(crate) fn capitalize(text: &str) -> String {
     characters.next().into_iter().flat_map(char::to_uppercase).chain(characters).collect()
 }
 
-/// Describes the first difference of a trial from the sequential run `order`.
-pub(crate) fn describe_harm(trial: &Trial, order: &[u32], first: &Difference) -> String {
-    let actual = if first.is_status() { describe_replies(trial) } else { first.describe() };
-    let (order, expected) = (describe_order(order), &first.expected);
-    let text = format!("{actual}, but the nearest sequential run, {order}, has {expected}.");
-    match name_harm(trial, first) {
-        Some(harm) => format!("{harm}: {text}"),
-        None => capitalize(&text),
+/// Describes the replies of a trial, and its first difference from the sequential run `order`.
+pub(super) fn describe_harm(
+    trial: &Trial,
+    order: &[u32],
+    first: &Difference,
+    origins: [Option<Origin>; 2],
+) -> String {
+    let [actual, expected] = origins
+        .map(|origin| origin.map_or(String::new(), |origin| format!(" ({})", origin.describe())));
+    let reference = match order {
+        [] => "Without the request".to_string(),
+        [only] if trial.replies.len() == 1 => format!("If nothing disturbs {}", letter(*only)),
+        [only] => format!("If only {} is sent", letter(*only)),
+        [first, .., second] => {
+            format!("If {} is sent after {} has ended", letter(*second), letter(*first))
+        }
+    };
+    let (replies, value) = (describe_replies(trial), &first.expected);
+    if first.is_status() {
+        return format!("{replies}. {reference}, the result is {value}.");
     }
+    format!(
+        "{replies}. Then {}{actual}. {reference}, the result is {value}{expected}.",
+        first.describe()
+    )
 }

@@ -5,7 +5,9 @@ use crate::compare::judge::Judge;
 use crate::data::{
     Burst, BurstOrder, Experiment, Group, Request, Schedule, Trial, TrialCrash, Variation, Verdict,
 };
+use crate::explain::introduction::introduce;
 use crate::explain::wording::describe_replies;
+use crate::explain::{steps, tree};
 use crate::run::control_plans::to_base;
 use crate::run::script::Script;
 use crate::run::system::Watch;
@@ -13,6 +15,7 @@ use crate::run::watching::follow_time;
 use serde_json::json;
 use squall_config::programs::{Config, Declaration};
 use squall_engine::plan::Plan;
+use squall_engine::sim::Comparison;
 use squall_engine::subject::PlanError;
 
 /// How often the API trial sends a request that succeeds.
@@ -94,6 +97,18 @@ pub fn without_disturbance(plan: &Plan) -> Plan {
     age.to_plan(&experiment, &order, plan)
 }
 
+/// Returns the calls of a race or a fault up to the failure of a program, if it has made any.
+pub fn list_calls_before_crash(plan: &Plan, trial: &Trial) -> Option<Comparison> {
+    let (experiment, config) = (Experiment::of_plan(plan)?, Config::of_plan(plan)?);
+    if !matches!(experiment.schedule.role(), Role::Compared(_)) || trial.steps.is_empty() {
+        return None;
+    }
+    let mut trial = trial.clone();
+    trial.tidy_steps();
+    let calls = tree::list_calls(&config, &experiment, &trial, &[]);
+    Some(Comparison { calls, ..steps::list(&trial) })
+}
+
 /// Describes the requests of a plan's experiment and their fault, as far as `trial` has got.
 pub fn describe_requests(plan: &Plan, trial: Option<&Trial>) -> Option<String> {
     let (experiment, config) = (Experiment::of_plan(plan)?, Config::of_plan(plan)?);
@@ -110,7 +125,11 @@ pub fn describe_requests(plan: &Plan, trial: Option<&Trial>) -> Option<String> {
             lines.push(line);
         }
     }
-    let mut text = format!("The experiment sends {}.", lines.join(", "));
+    let mut text = trial.map(|trial| introduce(&config, &experiment, trial)).unwrap_or_default();
+    text.truncate(text.trim_end().len());
+    if text.is_empty() {
+        text = format!("The experiment sends {}.", lines.join(", "));
+    }
     if let (Role::Compared(kind), Some(trial)) = (experiment.schedule.role(), trial) {
         text.extend(kind.describe(&experiment, trial).map(|fault| format!(" {fault}")));
     }

@@ -8,6 +8,7 @@ use crate::compare::rows::RowJudge;
 use crate::data::{
     Delays, Experiment, Failure, FindingKey, Reason, RecordedFailure, Trial, Verdict,
 };
+use crate::explain::introduction::introduce;
 use crate::explain::steps;
 use crate::run::references::Runner;
 use squall_config::programs::Config;
@@ -49,6 +50,9 @@ pub fn judge(plan: &Plan, trial: &Trial, run: Runner<'_>) -> Result<Verdict, Pla
         Some(late) => decide_at(Reading::Early, trial)?.merge(decide_at(Reading::Late, &late)?),
     };
     decision.verdict.masked.extend(replicas.masked);
+    if let Some(failure) = &mut decision.verdict.failure {
+        failure.sentence.insert_str(0, &introduce(&config, &experiment, trial));
+    }
     Ok(decision.conclude(&experiment))
 }
 
@@ -89,7 +93,9 @@ fn decide_reading(
     }
     if verdict.failure.is_some() && verdict.comparison.details.is_empty() && !trial.steps.is_empty()
     {
-        steps::store(&judge.locate(trial)?.steps, Some(&[]), &mut verdict.comparison);
+        let located = judge.locate(trial)?;
+        steps::store(&located.steps, Some(&[]), &mut verdict.comparison);
+        verdict.comparison.calls = judge.compare_calls(&located, &[])?;
     }
     verdict.masked = [judge.masks.list(), verdict.masked].concat();
     if let Some(failure) = &mut verdict.result.failure {

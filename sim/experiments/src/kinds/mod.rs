@@ -2,6 +2,7 @@
 //! rules for their results.
 
 pub(crate) mod burst;
+pub(crate) mod caption;
 pub(crate) mod crash;
 pub(crate) mod deciding;
 pub(crate) mod fault;

@@ -40,7 +40,8 @@ impl Task {
         let extra = if experiment.has_fault { recovers_within } else { Span::ZERO };
         let wait = self.config.compare.wait.unwrap_or(DEFAULT_WAIT) + extra;
         let confirms_work = self.confirms_work || experiment.extension == Some(Extension::Work);
-        Script { caller, experiment, wait, recovers_within, clients, confirms_work }
+        let round_calls = Default::default();
+        Script { caller, experiment, wait, recovers_within, clients, confirms_work, round_calls }
     }
 
     /// Sends rounds that are as concurrent as the run's clients, if the task has a profile.

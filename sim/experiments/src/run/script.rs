@@ -7,9 +7,11 @@ use super::waits::{LONG_WAIT, probe_hang};
 use super::watching::{Performance, count_calls, follow_time};
 use crate::data::{
     ACCEPTED, Call, CallRecord, Class, Experiment, Extension, Group, Key, Later, Reply, Request,
-    Schedule, State, TOO_MANY_REQUESTS, Trial, Variation, find_swappable, is_read, list_targets,
+    Schedule, ServiceCall, State, Step, TOO_MANY_REQUESTS, Trial, Variation, find_swappable,
+    is_read, list_targets,
 };
 use squall_engine::units::Span;
+use std::collections::BTreeSet;
 
 pub(crate) const DEFAULT_WAIT: Span = Span::secs(3);
 /// The longest hold. It must be shorter than ordinary leases and lock timeouts.
@@ -68,6 +70,8 @@ pub(crate) struct Script<'a, 'c> {
     pub(crate) clients: u32,
     /// Whether the rounds of new work continue until their violations end.
     pub(crate) confirms_work: bool,
+    /// The calls between services in the latest rounds of new work.
+    pub(crate) round_calls: BTreeSet<ServiceCall>,
 }
 
 impl Script<'_, '_> {
@@ -75,6 +79,9 @@ impl Script<'_, '_> {
     pub(crate) fn run(&mut self, perform: Perform<'_>, trial: &mut Trial) -> Result<(), String> {
         self.send_requests(perform, trial)?;
         if self.experiment.locates {
+            if self.experiment.has_fault {
+                trial.later_steps = self.await_recovery();
+            }
             return Ok(());
         }
         self.observe(trial);
@@ -278,19 +285,24 @@ impl Script<'_, '_> {
         ) && (*has_fault || !requests.is_empty())
     }
 
+    /// Waits until the reads that follow a fault are due, and returns the steps meanwhile.
+    fn await_recovery(&mut self) -> Vec<Step> {
+        self.caller.system.watch(Watch { follows: true, ..Watch::default() });
+        self.caller.recover();
+        self.caller.system.log_out(SESSION);
+        self.caller.wait(self.wait);
+        self.caller.system.take_steps()
+    }
+
     /// Waits, and then reads the rows and sends the reads.
     pub(crate) fn observe(&mut self, trial: &mut Trial) {
         if self.experiment.reads.is_empty() {
             return;
         }
         if self.experiment.has_fault {
-            self.caller.system.watch(Watch { follows: true, ..Watch::default() });
-            self.caller.recover();
-            self.caller.system.log_out(SESSION);
-        }
-        self.caller.wait(self.wait);
-        if self.experiment.has_fault {
-            count_calls(&self.caller.system.take_steps(), &mut trial.calls);
+            count_calls(&self.await_recovery(), &mut trial.calls);
+        } else {
+            self.caller.wait(self.wait);
         }
         self.read_rows(trial);
         trial.limited_reads = self.read_and_finish(&mut trial.state);

@@ -24,6 +24,9 @@ pub struct Summary {
     pub warned: Notes,
     /// Facts about the programs that are no findings.
     pub notes: BTreeSet<String>,
+    /// The notes that name something which experiments cannot test.
+    #[serde(skip)]
+    pub limits: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
@@ -88,6 +91,7 @@ impl Summary {
             notes.entry(note.clone()).or_default().insert(operations.to_string());
         };
         self.notes.extend(comparison.notes.iter().cloned());
+        self.limits.extend(comparison.limits.iter().cloned());
         if let Some(reason) = &comparison.vacuous {
             self.vacuous_runs += 1;
             add_note(&mut self.vacuous, reason);

@@ -42,7 +42,7 @@ fn kill_before_finishing(job: &[Statement], retry: Option<Span>) -> String {
 fn job_that_never_continues_is_stuck() {
     expect![[r#"
         stuck: read/state, after write
-        because: `GET /item` has "running" in `/state`, but the nearest sequential run, A alone, has "done". A (`POST /item`) got status 200. After the reply, web1 was killed before `UPDATE jobs SET done`. That is still so 2h later.
+        because: Request A is `POST /item`. A got status 200. Then `GET /item` has "running" in `/state`. If nothing disturbs A, the result is "done". After the reply, web1 was killed before `UPDATE jobs SET done`. That is still so 2h later.
     "#]].assert_eq(&kill_before_finishing(&[CLAIM, FINISH], None));
 }
 
@@ -51,7 +51,7 @@ fn job_that_continues_late_is_a_warning_with_its_time() {
     assert_eq!(kill_before_finishing(&[CLAIM, FINISH], Some(Span::secs(20))), "passed: compared\n");
     expect![[r#"
         slow-recovery: read/state, after write
-        because: `GET /item` has "running" in `/state`, but the nearest sequential run, A alone, has "done". A (`POST /item`) got status 200. After the reply, web1 was killed before `UPDATE jobs SET done`. That ends within another 65m.
+        because: Request A is `POST /item`. A got status 200. Then `GET /item` has "running" in `/state`. If nothing disturbs A, the result is "done". After the reply, web1 was killed before `UPDATE jobs SET done`. That ends within another 65m.
     "#]].assert_eq(&kill_before_finishing(&[CLAIM, FINISH], Some(Span::secs(3_600))));
 }
 
@@ -70,7 +70,7 @@ fn job_that_ends_as_failed_is_a_warning() {
 fn job_that_counts_again_is_applied_twice() {
     expect![[r#"
         applied-twice: read/count, after write
-        because: `GET /item` has 2 in `/count`, but the nearest sequential run, A alone, has 1. A (`POST /item`) got status 200. After the reply, web1 was killed before `UPDATE jobs SET done`. Sending A twice has this result.
+        because: Request A is `POST /item`. A got status 200. Then `GET /item` has 2 in `/count`. If nothing disturbs A, the result is 1. After the reply, web1 was killed before `UPDATE jobs SET done`. Sending A twice has this result.
     "#]].assert_eq(&kill_before_finishing(&[INCREMENT, FINISH], Some(Span::secs(5))));
 }
 
@@ -102,9 +102,9 @@ fn later_request_must_succeed_again() {
     assert_eq!(interrupt_locked_write::<20>(), "passed: compared\n");
     expect![[r#"
         slow-recovery: write
-        because: A (`POST /item`) got status 500, and later `POST /item` gets status 409. web1 lost its connection before `INCREMENT count` arrived. It succeeds in the sequential runs. That ends within another 5m.
+        because: Request A is `POST /item`. A got status 500, and later `POST /item` gets status 409. web1 lost its connection before `INCREMENT count` arrived. It succeeds in the sequential runs. That ends within another 5m.
         still-fails: write
-        because: A (`POST /item`) got status 500, and later `POST /item` gets status 409. web1 lost its connection before `INCREMENT count` arrived. It succeeds in the sequential runs. That is still so 2h later.
+        because: Request A is `POST /item`. A got status 500, and later `POST /item` gets status 409. web1 lost its connection before `INCREMENT count` arrived. It succeeds in the sequential runs. That is still so 2h later.
     "#]]
         .assert_eq(&(interrupt_locked_write::<300>() + &interrupt_locked_write::<86_400>()));
 }

@@ -77,7 +77,7 @@ fn row_that_no_order_leaves_is_a_warning() {
     let (racy, orphan) = (notes(&[FIND, ADD]), hold(&["add", "remove"], 1));
     expect![[r#"
         rows-differ: table:notes, after add+remove
-        because: Data has outlived a deletion: the table `notes` has the row {"id":1,"list":1}, but the nearest sequential run, A then B, has no such row. B deleted from `lists` between A's SELECT and its INSERT on `notes`. A (`POST /lists/{id}`) got status 200 and B (`DELETE /lists/{id}`) got status 200. No read shows this.
+        because: Request A is `POST /lists/{id}`, and B is `DELETE /lists/{id}`. A got status 200 and B got status 200. Then the table `notes` has the row {"id":1,"list":1}. If B is sent after A has ended, the result is no such row. B deleted from `lists` between A's SELECT and its INSERT on `notes`. No read shows this.
     "#]].assert_eq(&verdict(&racy, orphan.clone(), 1));
     assert!(verdict(&racy, orphan.clone(), 0).starts_with("rows-differ"));
     assert!(verdict(&notes(&[FIND, ADD_IF_FOUND]), orphan, 1).starts_with("passed"));
@@ -94,7 +94,7 @@ fn column_is_named_with_its_row_and_can_be_ignored_by_both() {
     let mut service = notes(&[read, write]);
     expect![[r#"
         rows-differ: table:notes/*/size, after add+add
-        because: The row `all` of the table `notes` has 1 in `size`, but the nearest sequential run, A then B, has 2. B wrote `notes.size` between A's SELECT and its UPDATE. A (`POST /lists/{id}`) got status 200 and B (`POST /lists/{id}`) got status 200. No read shows this.
+        because: Requests A and B are both `POST /lists/{id}`. A got status 200 and B got status 200. Then the row `all` of the table `notes` has 1 in `size`. If B is sent after A has ended, the result is 2. B wrote `notes.size` between A's SELECT and its UPDATE. No read shows this.
     "#]].assert_eq(&verdict(&service, hold(&["add", "add"], 1), 1));
     for (entry, is_ignored) in [
         ("table:notes", true),

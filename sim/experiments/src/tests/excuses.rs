@@ -79,7 +79,7 @@ fn request_with_a_server_error_may_count_but_a_rejected_one_may_not() {
         B: status 409
         A: status 200
         no-serial-order: read/count
-        because: `GET /item` has 2 in `/count`, but the nearest sequential run, A alone, has 1. A (`POST /item`) got status 200 and B (`POST /item`) got status 409. Both were sent at once.
+        because: Requests A and B are both `POST /item`. A got status 200 and B got status 409. Then `GET /item` has 2 in `/count`. If only A is sent, the result is 1. Both were sent at once.
     "#]].assert_eq(&rejecting.transcript(twins()));
 }
 
@@ -141,7 +141,7 @@ fn losing_a_write_that_was_only_accepted_is_a_partial_effect() {
         A: to db1: SELECT 1
         A: status 202
         partial-effect: read/count
-        because: `GET /item` has 0 in `/count`, but the nearest sequential run, A alone, has 1. A (`POST /item`) got status 202. web1 was killed after the reply. The effect of A is absent in `read/count`.
+        because: Request A is `POST /item`. A got status 202. Then `GET /item` has 0 in `/count` (the old value). If nothing disturbs A, the result is 1. web1 was killed after the reply. The effect of A is absent in `read/count`.
     "#]].assert_eq(&Service::new(&[enqueue], show).transcript(kill(after_reply())));
 }
 

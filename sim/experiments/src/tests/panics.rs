@@ -34,7 +34,7 @@ fn panic_that_only_a_race_causes_is_a_failure_of_the_first_pass() {
     let service = Service::new(&[SELECT, CHECKED_UPDATE], SHOW_COUNT);
     expect![[r#"
         panic: conflict
-        because: web1 panicked: conflict. No sequential run has that. A (`POST /item`) got status 200 and B (`POST /item`) got status 500. Both were sent at once.
+        because: Requests A and B are both `POST /item`. web1 panicked: conflict. No sequential run has that. A got status 200 and B got status 500. Both were sent at once.
     "#]].assert_eq(&verdict(&service, twins(), 2));
     let (search, tried) = run_first_pass(&service);
     assert!(tried.iter().any(|experiment| matches!(experiment.schedule, Schedule::Hold(_))));

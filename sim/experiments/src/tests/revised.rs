@@ -31,7 +31,7 @@ fn leaking_lock() -> Service {
 fn write_that_gets_no_response_afterwards_is_a_hang() {
     expect![[r#"
         hang: write+write
-        because: A (`POST /item`) got status 200 and B (`POST /item`) got status 409, and then `POST /item` got no response within `checks.recovers_within`, which is 30s. It gets one after the sequential runs. Both were sent at once.
+        because: Requests A and B are both `POST /item`. A got status 200 and B got status 409, and then `POST /item` got no response within `checks.recovers_within`, which is 30s. It gets one after the sequential runs. Both were sent at once.
     "#]].assert_eq(&verdict(&leaking_lock(), twins(), 1));
     assert_eq!(verdict(&leaking_lock(), twins(), 0), "passed: compared\n");
 }
@@ -71,7 +71,7 @@ fn kill_after_setup() -> Value {
 fn data_of_the_setup_must_survive_a_fault() {
     expect![[r#"
         write-lost: item, after write
-        because: Data is missing: `GET /items/{id}` gets status 404, but the nearest sequential run, A alone, has status 200. A (`POST /item`) got status 200. web1 was killed after the reply. That is still so 2h later.
+        because: Request A is `POST /item`. A got status 200. Then `GET /items/{id}` gets status 404. If nothing disturbs A, the result is status 200. web1 was killed after the reply. That is still so 2h later.
     "#]].assert_eq(&verdict(&forgetful::<201>(), kill_after_setup(), 1));
     assert!(verdict(&forgetful::<201>(), kill_after_setup(), 0).starts_with("write-lost: item\n"));
 }
@@ -120,7 +120,7 @@ fn distinct_values_are_counted_across_reads() {
     let racy = tickets(&[SELECT, INCREMENT]);
     expect![[r#"
         no-serial-order: read/seat, after write+write
-        because: `GET /tickets/{id}` has 1 distinct value in `/seat`, but the nearest sequential run, A then B, has 2 distinct values. A (`POST /item`) got status 200 and B (`POST /item`) got status 200. Both were sent at once.
+        because: Requests A and B are both `POST /item`. A got status 200 and B got status 200. Then `GET /tickets/{id}` has 1 distinct value in `/seat`. If B is sent after A has ended, the result is 2 distinct values. Both were sent at once.
         masked: read/seat
     "#]].assert_eq(&verdict(&racy, twins(), 1));
     assert!(verdict(&racy, twins(), 0).starts_with("no-serial-order: read/seat\n"));
@@ -138,7 +138,7 @@ fn server_error_of_only_the_sequential_run_is_a_warning() {
     let service = Service::new(&[check, delete], SHOW_COUNT);
     expect![[r#"
         sequential-error: write+write
-        because: Both requests succeeded, although in sequence one fails: A (`POST /item`) got status 200 and B (`POST /item`) got status 200, but the nearest sequential run, A then B, has status 200 and status 500. Both were sent at once.
+        because: Requests A and B are both `POST /item`. A got status 200 and B got status 200. If B is sent after A has ended, the result is status 200 and status 500. Both were sent at once.
     "#]].assert_eq(&verdict(&service, twins(), 1));
     assert!(verdict(&service, twins(), 0).starts_with("sequential-error"));
     let decrement = statement("DECREMENT", |data, _| *data.row("count") -= 1);

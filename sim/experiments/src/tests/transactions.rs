@@ -40,12 +40,33 @@ fn lost_amount_is_a_violation_unless_it_returns() {
     let verdicts = [show_balances::<86_400>(), show_balances::<38>(), show_balances::<400>()];
     expect![[r#"
         wrong-sum: read/left, after write
-        because: `GET /item` has 90 in `/left`, but the nearest sequential run, no request, has 100. A (`POST /item`) got status 500. web1 was killed before `CREDIT`. The effect of A is present in `read/left`; absent in `read/right`. A moves 10 from `read/left` to `read/right`, but an amount of 10 has been lost. That is still so 2h later.
+        because: Request A is `POST /item`. A got status 500. Then `GET /item` has 90 in `/left`. Without the request, the result is 100. web1 was killed before `CREDIT`. The effect of A is present in `read/left`; absent in `read/right`. A moves 10 from `read/left` to `read/right`, but an amount of 10 has been lost. That is still so 2h later.
         slow-recovery: read/left, after write
-        because: `GET /item` has 90 in `/left`, but the nearest sequential run, no request, has 100. A (`POST /item`) got status 500. web1 was killed before `CREDIT`. That ends within another 15s.
+        because: Request A is `POST /item`. A got status 500. Then `GET /item` has 90 in `/left`. Without the request, the result is 100. web1 was killed before `CREDIT`. That ends within another 15s.
         slow-recovery: read/left, after write
-        because: `GET /item` has 90 in `/left`, but the nearest sequential run, no request, has 100. A (`POST /item`) got status 500. web1 was killed before `CREDIT`. The effect of A is present in `read/left`; absent in `read/right`. A moves 10 from `read/left` to `read/right`, but an amount of 10 has been lost. That ends within another 10m.
+        because: Request A is `POST /item`. A got status 500. Then `GET /item` has 90 in `/left`. Without the request, the result is 100. web1 was killed before `CREDIT`. The effect of A is present in `read/left`; absent in `read/right`. A moves 10 from `read/left` to `read/right`, but an amount of 10 has been lost. That ends within another 10m.
     "#]].assert_eq(&verdicts.map(judge).concat());
+}
+
+#[test]
+fn calls_after_a_fault_are_aligned_with_those_without_it() {
+    let mut service = Service::new(&[DEBIT, CREDIT], show_balances::<86_400>());
+    service.has_sql = true;
+    let mut plan = service.plan();
+    plan.config["experiment"] = fault(json!({ "call": 1 }), "kill_before");
+    plan.config["experiment"]["revision"] = 2.into();
+    let format_row = |row: &squall_engine::sim::CallRow| {
+        format!("{} {}\n", row.only_in.map_or("=", |side| ["+", "-"][side]), row.text)
+    };
+    let rows = service.judge(&plan).comparison.calls;
+    expect![[r#"
+        = arrives at web1
+        = DEBIT
+        + CREDIT
+        - CREDIT
+        = status 500
+    "#]]
+    .assert_eq(&String::from_iter(rows.iter().map(format_row)));
 }
 
 #[test]
@@ -100,9 +121,9 @@ fn lost_invalidation_fails_only_with_a_warm_cache() {
         .map(|service| verdict(&service, warm(before_invalidation.clone()), 2));
     expect![[r#"
         stale-cache: read/price, after write
-        because: `GET /item` has 0 in `/price`, but the nearest sequential run, A alone, has 5. A (`POST /item`) got status 500. web1 was killed before `DEL`. That value is from a cache: the read has the new one if it is not also sent before A. That is still so 2h later.
+        because: Request A is `POST /item`. A got status 500. Then `GET /item` has 0 in `/price` (the old value). If nothing disturbs A, the result is 5. web1 was killed before `DEL`. That value is from a cache: the read has the new one if it is not also sent before A. That is still so 2h later.
         stale-read: read/price, after write
-        because: `GET /item` has 0 in `/price`, but the nearest sequential run, A alone, has 5. A (`POST /item`) got status 500. web1 was killed before `DEL`. That value is from a cache: the read has the new one if it is not also sent before A. That ends within another 5m.
+        because: Request A is `POST /item`. A got status 500. Then `GET /item` has 0 in `/price` (the old value). If nothing disturbs A, the result is 5. web1 was killed before `DEL`. That value is from a cache: the read has the new one if it is not also sent before A. That ends within another 5m.
     "#]].assert_eq(&verdicts.concat());
 }
 
@@ -147,6 +168,6 @@ fn read_that_is_stale_without_a_fault_warns_with_its_time() {
         A: to db1: UPDATE
         A: status 200
         stale-read: read/price, after write
-        because: A read is stale without any fault. A (`POST /item`) got status 200, but then `GET /item` has 0 in `/price`, where it should have 5. That value is from a cache: the read has the new one if it is not also sent before A. That ends within another 2m.
+        because: Request A is `POST /item`. A read is stale without any fault. A got status 200, but then `GET /item` has 0 in `/price`, where it should have 5. That value is from a cache: the read has the new one if it is not also sent before A. That ends within another 2m.
     "#]].assert_eq(&verdict);
 }

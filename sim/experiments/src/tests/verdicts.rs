@@ -43,7 +43,7 @@ fn lost_update_has_no_serial_order() {
         A: status 200
         B: status 200
         no-serial-order: read/count
-        because: `GET /item` has 1 in `/count`, but the nearest sequential run, A then B, has 2. A (`POST /item`) got status 200 and B (`POST /item`) got status 200. Both were sent at once.
+        because: Requests A and B are both `POST /item`. A got status 200 and B got status 200. Then `GET /item` has 1 in `/count`. If B is sent after A has ended, the result is 2. Both were sent at once.
     "#]].assert_eq(&Service::new(&[SELECT, UPDATE], SHOW_COUNT).transcript(twins()));
 }
 
@@ -68,7 +68,7 @@ fn hold_finds_a_race_that_simultaneous_requests_miss() {
         B: status 200
         A: status 200
         no-serial-order: read/count
-        because: `GET /item` has 1 in `/count`, but the nearest sequential run, A then B, has 2. A (`POST /item`) got status 200 and B (`POST /late`) got status 200. A was held between `SELECT count` and `UPDATE count`.
+        because: Request A is `POST /item`, and B is `POST /late`. A got status 200 and B got status 200. Then `GET /item` has 1 in `/count`. If B is sent after A has ended, the result is 2. A was held between `SELECT count` and `UPDATE count`.
     "#]].assert_eq(&service.transcript(hold(&["write", "late"], 1)));
 }
 
@@ -88,7 +88,7 @@ fn two_successes_have_no_serial_order_if_the_second_must_conflict() {
         A: status 200
         B: status 200
         no-serial-order: write+write
-        because: Both requests succeeded, although in sequence one fails: A (`POST /item`) got status 200 and B (`POST /item`) got status 200, but the nearest sequential run, A then B, has status 200 and status 409. Both were sent at once.
+        because: Requests A and B are both `POST /item`. A got status 200 and B got status 200. If B is sent after A has ended, the result is status 200 and status 409. Both were sent at once.
     "#]].assert_eq(&Service::new(&[check, take], SHOW_COUNT).transcript(twins()));
 }
 
@@ -100,7 +100,7 @@ fn acknowledged_write_that_a_kill_undoes_is_lost() {
         A: to db1: SELECT 1
         A: status 200
         write-lost: read/count
-        because: `GET /item` has 0 in `/count`, but the nearest sequential run, A alone, has 1. A (`POST /item`) got status 200. web1 was killed after the reply. That is still so 2h later.
+        because: Request A is `POST /item`. A got status 200. Then `GET /item` has 0 in `/count` (the old value). If nothing disturbs A, the result is 1. web1 was killed after the reply. That is still so 2h later.
     "#]].assert_eq(&service.transcript(kill(after_reply())));
 }
 
@@ -116,7 +116,7 @@ fn kill_between_two_writes_is_a_partial_effect() {
         A: to db1: INCREMENT count
         A: no result
         partial-effect: read/count
-        because: `GET /item` has 1 in `/count`, but the nearest sequential run, no request, has 0. A (`POST /item`) got no result. web1 was killed after `INCREMENT count`. The effect of A is present in `read/count`; absent in `read/log`.
+        because: Request A is `POST /item`. A got no result. Then `GET /item` has 1 in `/count`. Without the request, the result is 0. web1 was killed after `INCREMENT count`. The effect of A is present in `read/count`; absent in `read/log`.
     "#]].assert_eq(&service.transcript(kill(json!({ "call": 0 }))));
 }
 
@@ -129,7 +129,7 @@ fn repetition_after_a_reset_must_be_idempotent() {
         A: to db1: INCREMENT count
         A: status 500
         not-idempotent: read/count
-        because: `GET /item` has 2 in `/count`, but the nearest sequential run, A alone, has 1. A (`POST /item`) got status 200. web1 lost its connection after `INCREMENT count`, and A was repeated.
+        because: Request A is `POST /item`. A got status 200. Then `GET /item` has 2 in `/count`. If nothing disturbs A, the result is 1. web1 lost its connection after `INCREMENT count`, and A was repeated.
     "#]].assert_eq(&Service::new(&[INCREMENT], SHOW_COUNT).transcript(reset.clone()));
     let assign = statement("UPDATE count", |data, _| *data.row("count") = 1);
     expect![[r#"
@@ -162,7 +162,7 @@ fn rejected_request_must_have_no_effect() {
         B: to db1: CHECK
         B: status 200
         rejected-effect: read/count
-        because: `GET /item` has 2 in `/count`, but the nearest sequential run, B alone, has 1. A (`POST /item`) got status 400 and B (`POST /item`) got status 200.
+        because: Requests A and B are both `POST /item`. A got status 400 and B got status 200. Then `GET /item` has 2 in `/count`. If only B is sent, the result is 1.
     "#]].assert_eq(&Service::new(&[INCREMENT, validate], SHOW_COUNT).transcript(rejection()));
     expect![[r#"
         A: arrives at web1

@@ -51,22 +51,32 @@ pub(crate) fn create_task(
     })
 }
 
-/// Names the requests or the outage in the message of a program's own failure. After some outages,
+/// Names the requests and their fault, or the outage, in the message of a program's own failure. After some outages,
 /// that failure is only a warning.
-fn review_crash(plan: &Plan, outcome: &mut Outcome) {
+fn review_crash(plan: &Plan, trial: Option<&Trial>, outcome: &mut Outcome) {
     let (Ending::Violated(violation), Some(experiment)) =
         (&mut outcome.ending, Experiment::of_plan(plan))
     else {
         return;
     };
-    if outcome.reproducible && (experiment.repeats_crash() || experiment.is_outage()) {
-        let context = squall_experiments::describe_requests(plan, None);
+    let comparison =
+        trial.and_then(|trial| squall_experiments::list_calls_before_crash(plan, trial));
+    let is_described = experiment.repeats_crash() || experiment.is_outage() || comparison.is_some();
+    if outcome.reproducible && is_described {
+        let context =
+            squall_experiments::describe_requests(plan, trial.filter(|_| comparison.is_some()));
+        // The message about a memory limit already has it.
+        let context = context.filter(|text| !violation.sentence.contains(text));
         violation.sentence.extend(context.map(|text| format!("\n{text}")));
     }
     if let Some(code) = experiment.waiver().filter(|code| !plan.checks.denies(code.name())) {
         outcome.oversights.push(warning(code.name(), violation.sentence.clone()));
         outcome.ending = Ending::Passed;
         outcome.cause = None;
+    } else if comparison.is_some() {
+        let mut observations = outcome.stats.observations();
+        observations.comparison = comparison;
+        outcome.stats.set_observations(&observations);
     }
 }
 
@@ -101,7 +111,7 @@ pub(crate) fn judge(
     if outcome.ending != Ending::Passed
         || !is_experiment && plan.config["compare"]["replicas"].is_null()
     {
-        review_crash(plan, outcome);
+        review_crash(plan, trial.as_ref(), outcome);
         return Ok(trial.as_ref().map(ExperimentResult::without_verdict).unwrap_or_default());
     }
     let Some(trial) = trial.filter(|trial| !trial.is_interrupted) else {

@@ -8,7 +8,7 @@ use crate::wire::messages::describe_delivery;
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
 use squall::sorted::{VecMap, VecSet};
-use squall_experiments::{Action, Delivery, Point, Step, Watch};
+use squall_experiments::{Action, Delivery, Point, Remark, Step, Watch};
 use squall_tracer::ipc::{
     CallSite, Connection, ConnectionAction, ConnectionFault, Input, JobId, Packet, Segment,
     SegmentKind, SyscallClass, SyscallFault,
@@ -17,6 +17,9 @@ use squall_tracer::ipc::{
 /// The response of [`Action::Refuse`].
 const UNAVAILABLE: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+
+/// How many steps back the parent of a call is looked for.
+const PARENT_DISTANCE_MAX: usize = 400;
 
 /// The call at the watched point.
 struct WatchedCall {
@@ -94,9 +97,13 @@ impl Interceptor {
 
     /// Takes the call sites of a node's step. Call this before [`Interceptor::filter`].
     pub(crate) fn on_call_sites(&mut self, (node, name): (NodeId, &str), sites: Vec<CallSite>) {
+        if sites.is_empty() {
+            return;
+        }
         let client = self.owner();
+        let depth = self.find_depth(name, client);
         if let Some(locator) = &mut self.locator {
-            let blank = Step { client, node: name.to_string(), ..Step::default() };
+            let blank = Step { client, depth, node: name.to_string(), ..Step::default() };
             let mut background = Vec::new();
             let steps = if self.pending.is_empty() { &mut background } else { &mut self.steps };
             locator.add_sites(node, sites, &blank, steps);
@@ -146,9 +153,32 @@ impl Interceptor {
     }
 
     /// Records a step that is no point.
-    pub(crate) fn note(&mut self, client: Option<u32>, node: String, text: String) {
+    pub(crate) fn note(&mut self, client: Option<u32>, remark: Remark, text: String) {
         if self.watch.is_some() {
-            self.steps.push(Step { client, node, text, ..Step::default() });
+            self.steps.push(Step { client, remark: Some(remark), text, ..Step::default() });
+        }
+    }
+
+    /// Returns the depth of a step of `node`. It has a parent only if exactly one request or call
+    /// that may be of the same client awaits a response from that node.
+    fn find_depth(&self, node: &str, client: Option<u32>) -> u8 {
+        let is_open = |step: &&Step| match &step.call {
+            _ if step.node != node => false,
+            _ if step.client.zip(client).is_some_and(|(one, other)| one != other) => false,
+            Some(call) => {
+                !call.is_upkeep()
+                    && step.response.as_ref().is_none_or(|response| !response.is_complete)
+            }
+            None => {
+                step.remark == Some(Remark::Arrival)
+                    && step.client.is_some_and(|client| self.pending.contains(&client))
+            }
+        };
+        let recent = self.steps.iter().rev().take(PARENT_DISTANCE_MAX);
+        let mut open = recent.take_while(|step| step.remark != Some(Remark::Fault)).filter(is_open);
+        match (open.next(), open.next()) {
+            (Some(parent), None) => parent.depth.saturating_add(1),
+            _ => 0,
         }
     }
 
@@ -157,7 +187,9 @@ impl Interceptor {
         if self.watch.is_some() && !self.pending.contains(&client) {
             self.pending.push(client);
             self.cause = Some(client);
-            self.note(self.cause, node.to_string(), format!("arrives at {node}"));
+            let (remark, text) = (Some(Remark::Arrival), format!("arrives at {node}"));
+            let arrival = Step { client: self.cause, remark, text, ..Step::default() };
+            self.steps.push(Step { node: node.to_string(), ..arrival });
         }
     }
 
@@ -226,7 +258,9 @@ impl Interceptor {
 
     fn add_step(&mut self, point: Point, step: Step) {
         let client = if step.is_background { None } else { self.owner() };
-        self.steps.push(Step { client, point: Some(point), ..step });
+        let node = if step.syscall.is_some() { &step.node } else { &step.caller };
+        let depth = self.find_depth(node, client);
+        self.steps.push(Step { client, point: Some(point), depth, ..step });
     }
 
     fn add_delivery(&mut self, broker: String, consumer: String, delivery: Delivery) {
@@ -251,7 +285,7 @@ impl Interceptor {
         let client = step.client;
         self.reached = Some(node);
         if self.is_holding() {
-            self.note(client, String::new(), "(that step is held)".to_string());
+            self.note(client, Remark::Hold, "(that step is held)".to_string());
         }
     }
 
@@ -283,6 +317,7 @@ impl Interceptor {
             locator.order_responses(&mut self.steps);
         }
         if let Some(point) = point {
+            self.forget_shared_cause(&message);
             self.check_call((from, to), &point, &message);
         }
         for delivery in deliveries {
@@ -306,6 +341,18 @@ impl Interceptor {
             return None;
         }
         Some(message)
+    }
+
+    /// Two requests can share a connection of HTTP/2, whose packets then do not tell their cause.
+    fn forget_shared_cause(&mut self, message: &Message) {
+        let call = self.steps.last().and_then(|step| step.call.as_ref());
+        if self.pending.len() > 1
+            && call.is_some_and(|call| matches!(&*call.protocol, "grpc" | "http2"))
+            && let Some(first) = message.packets().first()
+            && let Some(latest) = self.flows.get_mut(&Flow::of(first))
+        {
+            latest.client = None;
+        }
     }
 
     /// Checks whether the latest step, which is the call at `point`, is or repeats the watched one.
@@ -381,13 +428,13 @@ impl Interceptor {
             Action::Release => self.release(),
             Action::Reset => self.reset().into_iter().collect(),
             Action::Restart(node) => {
-                self.note(Some(0), String::new(), format!("({node} is killed)"));
+                self.note(Some(0), Remark::Fault, format!("({node} is killed)"));
                 VecSet::new()
             }
             Action::Discard => self.discard(None),
             Action::Refuse => self.discard(Some(UNAVAILABLE)),
             Action::HangUp(client) => {
-                self.note(Some(client), String::new(), "(the client hangs up)".to_string());
+                self.note(Some(client), Remark::Hold, "(the client hangs up)".to_string());
                 let server = self.servers.get(&client).copied();
                 if let Some(server) = server {
                     self.hang_ups.entry(server).or_default().push(NodeId::client(client));
@@ -395,7 +442,7 @@ impl Interceptor {
                 server.into_iter().collect()
             }
             Action::Pause(node) => {
-                self.note(None, String::new(), format!("({node} is paused)"));
+                self.note(None, Remark::Hold, format!("({node} is paused)"));
                 VecSet::new()
             }
             Action::Resume(_) => VecSet::new(),
@@ -413,7 +460,7 @@ impl Interceptor {
         self.held.clear();
         self.forget_point();
         let result = if response.is_some() { "gets status 503" } else { "its connection is reset" };
-        self.note(None, String::new(), format!("(that call is not delivered, and {result})"));
+        self.note(None, Remark::Fault, format!("(that call is not delivered, and {result})"));
         [caller, server].into_iter().collect()
     }
 
@@ -426,10 +473,10 @@ impl Interceptor {
     fn release(&mut self) -> VecSet<NodeId> {
         let mut nodes = VecSet::new();
         if self.is_holding() {
-            self.note(self.pending.first().copied(), String::new(), "(the hold ends)".to_string());
+            self.note(self.pending.first().copied(), Remark::Hold, "(the hold ends)".to_string());
             nodes.extend(self.reached);
         } else if self.is_holding_response() {
-            self.note(None, String::new(), "(the delayed response is delivered)".to_string());
+            self.note(None, Remark::Hold, "(the delayed response is delivered)".to_string());
             nodes.extend(self.holder);
         }
         self.forget_point();
@@ -447,7 +494,7 @@ impl Interceptor {
         (fault.action, fault.peers) = (ConnectionAction::Reset, vec![*server.ip()]);
         (fault.id, fault.count) = (u32::MAX, u32::MAX);
         self.inputs.entry(node).or_default().push(Input::BreakConnections(fault));
-        self.note(Some(0), String::new(), "(the connection is reset)".to_string());
+        self.note(Some(0), Remark::Fault, "(the connection is reset)".to_string());
         Some(node)
     }
 }
@@ -545,6 +592,22 @@ mod tests {
         assert_eq!((&*response.code, response.is_complete), ("UPDATE 1", true));
         assert_eq!(simple.call.as_ref().unwrap().statement, statement);
         assert_eq!(simple.response, None);
+    }
+
+    #[test]
+    fn step_has_a_parent_only_if_one_call_awaits_its_node() {
+        let mut link = Link::open(&[]);
+        let depth_at_db = |link: &Link| link.interceptor.find_depth("db1", Some(0));
+        assert_eq!(depth_at_db(&link), 0);
+        link.send(Side::Client, b"GET /a HTTP/1.1\r\n\r\n");
+        assert_eq!((link.interceptor.steps[1].depth, depth_at_db(&link)), (1, 2));
+        assert_eq!(link.interceptor.find_depth("db1", Some(1)), 0);
+        link.send(Side::Client, b"GET /b HTTP/1.1\r\n\r\n");
+        assert_eq!(depth_at_db(&link), 0);
+        link.send(Side::Server, b"HTTP/1.1 204 No Content\r\n\r\n");
+        assert_eq!(depth_at_db(&link), 2);
+        link.interceptor.note(None, Remark::Fault, "(app1 is killed)".to_string());
+        assert_eq!(depth_at_db(&link), 0);
     }
 
     #[test]

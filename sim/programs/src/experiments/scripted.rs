@@ -110,7 +110,11 @@ impl Client for Scripted<'_> {
         let mut interceptor = self.run.interceptor.borrow_mut();
         if let Some(index) = interceptor.pending.iter().position(|it| !self.is_busy(*it)) {
             let client = interceptor.pending.remove(index);
-            interceptor.note(Some(client), String::new(), self.reply(client).describe_status());
+            interceptor.note(
+                Some(client),
+                experiments::Remark::Reply,
+                self.reply(client).describe_status(),
+            );
         }
         has_stepped
     }

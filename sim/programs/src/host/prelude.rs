@@ -70,11 +70,26 @@ pub(crate) fn run(
         prelude.supervisors.insert(node, supervisor);
         prelude.step(node, vec![boot]);
     }
+    let job = options.handles.job.as_ref().filter(|_| prelude.reader.is_some());
     while !prelude.is_over() {
+        job.inspect(|job| job.report_progress(name_awaited(run, config)));
         prelude.advance();
     }
     run.expect_branches();
     prelude.transfer_state_to_run();
+}
+
+/// Names the nodes that are not ready, apart from those that only wait for another.
+fn name_awaited(run: &Run, config: &Config) -> String {
+    let starting = run.cluster().list_starting(&run.roster);
+    let kinds = Vec::from_iter(starting.iter().map(|node| kind_of(*node, &run.roster)));
+    let is_blocked = |node: &&NodeId| {
+        let program = config.programs.get(kind_of(**node, &run.roster));
+        program.is_some_and(|program| program.after.iter().any(|other| kinds.contains(&&**other)))
+    };
+    let awaited = starting.iter().filter(|node| !is_blocked(node));
+    let names = Vec::from_iter(awaited.map(|node| run.roster.name(*node)));
+    if names.is_empty() { "the setup".to_string() } else { names.join(", ") }
 }
 
 impl Prelude<'_> {

@@ -12,15 +12,19 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use squall::captured_values::CapturedValues;
 use squall::engine::digest::FixedHasher;
+use squall::engine::event::Event;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::{Document, ScenarioError};
 use squall::engine::subject::{
     Derivation, OutputPaths, PlanError, Planner, ProtocolSubject, RunOptions,
 };
+use squall::engine::trace::{Reader, RunState};
+use squall::prelude::Span;
 use squall_config::api::{Exchange, Source};
 use squall_config::toml::format_value;
 use squall_experiments::derive::check_sources;
 use squall_experiments::derive::{Account, ApiTrial, OnProgress, Progress, Recording, Stop};
+use std::cell::RefCell;
 use std::hash::Hasher;
 use std::path::Path;
 
@@ -318,13 +322,14 @@ impl Setting<'_, '_> {
     ) -> Result<Result<(), Stop>, ScenarioError> {
         let mut codec =
             Codec::new(config, self.directory).map_err(|problem| self.error(problem))?;
-        let mut reboots = 0;
+        let (mut reboots, on_progress) = (0, RefCell::new(on_progress));
         while reboots <= REBOOTS_MAX {
             codec.success = trial.success_mark().cloned();
             let (working, before_boot) = (trial.count_working(), trial.progress().clone());
-            let result = boot(&self.plan, self.options, &mut |epilogue| {
+            let on_step = &|| _ = on_progress.borrow_mut()(0, 0);
+            let result = boot(&self.plan, self.options, on_step, &mut |epilogue| {
                 let mut booted = Booted::new(epilogue, config, &codec);
-                let result = trial.run(&mut booted, on_progress);
+                let result = trial.run(&mut booted, *on_progress.borrow_mut());
                 trial.add_unresolved(booted.unresolved);
                 result
             });
@@ -400,9 +405,12 @@ fn plan_boot(document: &Document, test: &str) -> Result<Plan, ScenarioError> {
 pub(super) fn boot<T>(
     plan: &Plan,
     outer: &RunOptions<'_>,
+    on_step: &dyn Fn(),
     work: &mut dyn FnMut(Epilogue<'_>) -> T,
 ) -> Result<T, PlanError> {
+    let mut reader = BootReader(on_step);
     let mut options = super::inherit_options(outer);
+    options.reader = Some(&mut reader);
     let purpose = Purpose::Control(&Rounds::default());
     let StartedRun { plan, config, run, .. } =
         start_run::<Programs>(plan, &OutputPaths::default(), purpose, &mut options)?;
@@ -424,4 +432,23 @@ pub(super) fn boot<T>(
         return Ok(result);
     }
     run.error().map_or(Ok(result), Err)
+}
+
+/// Calls a function after each step of a boot.
+struct BootReader<'a>(&'a dyn Fn());
+
+impl Reader for BootReader<'_> {
+    fn wants_text(&self) -> bool {
+        false
+    }
+
+    fn wants_logs(&self) -> bool {
+        false
+    }
+
+    fn boot_step(&mut self, _: Span, _: &str, _: &[String]) {
+        (self.0)();
+    }
+
+    fn event(&mut self, _: &Event, _: &dyn RunState) {}
 }

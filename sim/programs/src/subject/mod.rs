@@ -403,7 +403,7 @@ fn conclude_aborted(
 }
 
 /// Returns the options for a further run that a run needs for its verdict.
-fn inherit_options(outer: &RunOptions<'_>) -> RunOptions<'static> {
+fn inherit_options<'a>(outer: &RunOptions<'_>) -> RunOptions<'a> {
     let mut options = RunOptions::default().with_tracker(outer.tracker.clone());
     options.handles.clone_from(&outer.handles);
     options

@@ -57,7 +57,7 @@ pub(super) fn record(
         omissions.clear();
     } else if !console.has_started {
         // Only a whole run describes why a program has failed.
-        super::derivation::boot(plan, outer, &mut |_| ())?;
+        super::derivation::boot(plan, outer, &|| (), &mut |_| ())?;
     } else if exchanges.is_empty() {
         let omissions = String::from_iter(omissions.iter().map(|line| format!("; {line}")));
         let errors = scripts::quote_errors(&console);

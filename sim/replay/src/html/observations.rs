@@ -2,10 +2,10 @@
 
 use super::push_section;
 use super::table::{Row, render_table};
-use crate::comparison::detail_of;
+use crate::call_tree::{describe_ends, describe_marks, list_rows, to_letter, to_mark};
 use squall_check::markup::{escape_markup, format_number};
 use squall_engine::ids::Time;
-use squall_engine::sim::{Comparison, Observations, RouteStats};
+use squall_engine::sim::{CallRow, Comparison, Observations, RouteStats};
 use squall_engine::units::Span;
 
 const ROUTE_HEADINGS: [&str; 13] = [
@@ -62,37 +62,49 @@ pub(super) fn push_sections(page: &mut String, observations: &Observations) {
     push("Failures", &["property", "message", "allowed"], failures.collect());
 }
 
-/// Renders a column for each request. A click on a shortened statement shows it whole.
-fn render_steps(comparison: &Comparison) -> String {
-    let count = comparison.requests.len().max(1);
-    let mut table = String::from("<table class=\"steps\">\n<tr>");
-    table.extend(comparison.requests.iter().map(|own| format!("<th>{}</th>", escape_markup(own))));
-    for (index, (request, text)) in comparison.steps.iter().enumerate() {
-        let (detail, mut cell) = (detail_of(comparison, index), escape_markup(text));
-        if let Some(whole) = &detail.whole {
-            cell = format!("<details><summary>{cell}</summary>{}</details>", escape_markup(whole));
-        }
-        if !detail.lines.is_empty() {
-            let lines = escape_markup(&detail.lines.join(", from "));
-            cell += &format!("<div class=\"quiet\">at {lines}</div>");
-        }
-        let class = if detail.collides { " class=\"bad\"" } else { "" };
-        table += "</tr>\n<tr>";
-        match request {
-            Some(own) => table.extend((0..count).map(|column| {
-                if column == *own { format!("<td{class}>{cell}</td>") } else { "<td></td>".into() }
-            })),
-            None => table += &format!("<td colspan=\"{count}\"{class}>{cell}</td>"),
-        }
+/// Renders a call with its response. A click on a shortened statement shows it whole.
+fn render_call(row: &CallRow) -> String {
+    let mut text =
+        format!("<b>{}</b> {}", escape_markup(&describe_ends(row)), escape_markup(&row.text));
+    if let Some(whole) = &row.detail.whole {
+        text = format!("<details><summary>{text}</summary>{}</details>", escape_markup(whole));
     }
-    table + "</tr>\n</table>\n"
+    if !row.response.is_empty() {
+        text += &format!("<div class=\"quiet\">⇒ {}</div>", escape_markup(&row.response));
+    }
+    if !row.detail.lines.is_empty() {
+        let lines = escape_markup(&row.detail.lines.join(", from "));
+        text += &format!("<div class=\"quiet\">at {lines}</div>");
+    }
+    let class = if row.detail.collides || row.is_fault { "call bad" } else { "call" };
+    format!("<div class=\"{class}\" style=\"margin-left:{}rem\">{text}</div>", row.depth.min(8))
 }
 
-/// Adds the requests of an experiment in columns, the fields that differ, and the masked ones.
+/// Renders the tree of calls. Those that only one run makes are in its column.
+fn render_tree(comparison: &Comparison, rows: &[CallRow]) -> String {
+    let mut table = format!("<p class=\"quiet\">{}</p>\n", describe_marks(comparison, rows));
+    table += "<table class=\"steps\">\n<colgroup><col class=\"marks\"><col><col></colgroup>\n";
+    if rows.iter().any(|row| row.only_in.is_some()) {
+        table += "<tr><th></th><th>with the fault</th><th>without the fault</th></tr>\n";
+    }
+    for row in rows {
+        let call = render_call(row);
+        let cells = match row.only_in {
+            None => format!("<td colspan=\"2\">{call}</td>"),
+            Some(CallRow::WITH_FAULT) => format!("<td>{call}</td><td></td>"),
+            Some(_) => format!("<td></td><td>{call}</td>"),
+        };
+        table += &format!("<tr><td>{} {}</td>{cells}</tr>\n", to_mark(row), to_letter(row));
+    }
+    table + "</table>\n"
+}
+
+/// Adds the calls of an experiment, the fields that differ, and the masked ones.
 pub(super) fn push_comparison(page: &mut String, observations: &Observations) {
     let Some(comparison) = &observations.comparison else { return };
-    if !comparison.steps.is_empty() {
-        push_section(page, "Experiment", &render_steps(comparison));
+    let rows = list_rows(comparison);
+    if !rows.is_empty() {
+        push_section(page, "Experiment", &render_tree(comparison, &rows));
     }
     let mut push = |name: &str, headings: Vec<&str>, rows: Vec<Row>| {
         if !rows.is_empty() {

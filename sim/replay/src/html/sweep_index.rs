@@ -33,7 +33,7 @@ pub fn render_sweep_index(summary: &Summary, reports: &[GroupReport]) -> String 
         variants => format!("sweep of {}", format_count(variants.len() as u64, "scenario")),
     };
     let mut page = begin_page(&title, &render_verdict(summary), &describe_sweep(summary));
-    push_groups(&mut page, "Failure groups", &summary.groups, reports);
+    push_groups(&mut page, "Failure groups", &summary.groups, reports, &BTreeMap::new());
     let rows: Vec<Row> = summary.lanes.iter().map(variant_row).collect();
     push_section(&mut page, "Scenarios", &render_table(&["scenario", "runs", "result"], &rows));
     page + "</main>\n</html>\n"
@@ -51,6 +51,10 @@ pub struct TestOverview {
     pub headings: Vec<String>,
     pub operations: Vec<Vec<String>>,
     pub dependencies: BTreeMap<String, CalledService>,
+    /// The number and the title of each finding, by its stem.
+    pub titles: BTreeMap<String, String>,
+    /// The lines that `--verbose` adds to the result.
+    pub details: Vec<String>,
 }
 
 /// Like [`render_sweep_index`]. In `reports`, those of the warnings follow those of the groups.
@@ -68,9 +72,9 @@ pub fn render_test_index(
     verdict.extend(escape_all(&test.notices).iter().map(|notice| format!("<p>{notice}</p>\n")));
     let title = format!("test of {}", escape_markup(&scenario));
     let mut page = begin_page(&title, &verdict, &describe_sweep(summary));
-    push_groups(&mut page, "Failure groups", &summary.groups, reports);
+    push_groups(&mut page, "Failures", &summary.groups, reports, &test.titles);
     let warning_reports = reports.get(summary.groups.len()..).unwrap_or_default();
-    push_groups(&mut page, "Warnings", &test.warnings, warning_reports);
+    push_groups(&mut page, "Warnings", &test.warnings, warning_reports, &test.titles);
     if !test.dependencies.is_empty() {
         push_section(
             &mut page,
@@ -83,6 +87,10 @@ pub fn render_test_index(
     if !rows.is_empty() {
         let headings = Vec::from_iter(headings.iter().map(String::as_str));
         push_section(&mut page, "Experiments by operation", &render_table(&headings, &rows));
+    }
+    if !test.details.is_empty() {
+        let text = escape_all(&test.details).join("\n");
+        push_section(&mut page, "Details", &format!("<pre class=\"wide\">{text}</pre>\n"));
     }
     page + "</main>\n</html>\n"
 }
@@ -97,9 +105,18 @@ fn begin_page(title: &str, verdict: &str, description: &str) -> String {
     page + "</header>\n<main>\n"
 }
 
-fn push_groups(page: &mut String, heading: &str, groups: &[Finding], reports: &[GroupReport]) {
+fn push_groups(
+    page: &mut String,
+    heading: &str,
+    groups: &[Finding],
+    reports: &[GroupReport],
+    titles: &BTreeMap<String, String>,
+) {
     if !groups.is_empty() {
-        let rows = groups.iter().enumerate().map(|(index, own)| group_row(own, reports.get(index)));
+        let rows = groups
+            .iter()
+            .enumerate()
+            .map(|(index, group)| group_row(group, reports.get(index), titles.get(&group.stem)));
         let headings = ["failure", "scenario", "status", "runs", "seed", "size", "what happened"];
         push_section(page, heading, &render_table(&headings, &Vec::from_iter(rows)));
     }
@@ -154,8 +171,11 @@ fn describe_sweep(summary: &Summary) -> String {
     parts.join(" · ")
 }
 
-fn group_row(group: &Finding, report: Option<&GroupReport>) -> Row {
+fn group_row(group: &Finding, report: Option<&GroupReport>, title: Option<&String>) -> Row {
     let mut failure = escape_markup(&group.signature);
+    if let Some(title) = title {
+        failure = format!("{}<br>{failure}", escape_markup(title));
+    }
     let mut message = escape_markup(&group.sentence);
     if let Some(location) = &group.panicked_at {
         message += &format!(" at {}", escape_markup(location));

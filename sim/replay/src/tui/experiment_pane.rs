@@ -1,35 +1,36 @@
-//! The state and the keys of the view that shows an experiment's requests side by side.
+//! The state and the keys of the view that shows an experiment as a tree of calls.
 
-use crate::comparison::detail_of;
+use crate::call_tree::{is_marked, list_rows};
 use crate::recording::Recording;
 use crate::tui::keys::Key;
-use squall_engine::sim::Comparison;
+use squall_engine::sim::{CallRow, Comparison};
 use std::collections::BTreeSet;
 
-/// The view's items are the steps, and then the differences.
+/// The view's items are the rows of the tree, and then the differences.
 #[derive(Debug)]
 pub(crate) struct ExperimentPane {
     pub(crate) comparison: Comparison,
+    pub(crate) rows: Vec<CallRow>,
     pub(crate) selected: usize,
     /// The items that are shown whole.
     pub(crate) expanded: BTreeSet<usize>,
 }
 
 impl ExperimentPane {
-    /// Selects the first step that collides. Returns `None` if the run has no steps to show.
+    /// Selects the first marked row. Returns `None` if the run has no calls to show.
     pub(crate) fn open(recording: &Recording) -> Option<ExperimentPane> {
         let comparison = recording.outcome.stats.observations().comparison?;
-        let selected = comparison.details.iter().position(|detail| detail.collides).unwrap_or(0);
-        let has_steps = !comparison.steps.is_empty();
-        has_steps.then(|| ExperimentPane { comparison, selected, expanded: BTreeSet::new() })
+        let (rows, expanded) = (list_rows(&comparison), BTreeSet::new());
+        let selected = rows.iter().position(is_marked).unwrap_or(0);
+        (!rows.is_empty()).then_some(ExperimentPane { comparison, rows, selected, expanded })
     }
 
     fn count(&self) -> usize {
-        self.comparison.steps.len() + self.comparison.differences.len()
+        self.rows.len() + self.comparison.differences.len()
     }
 
-    fn select_colliding(&mut self, mut candidates: impl Iterator<Item = usize>) {
-        let found = candidates.find(|index| detail_of(&self.comparison, *index).collides);
+    fn select_marked(&mut self, mut candidates: impl Iterator<Item = usize>) {
+        let found = candidates.find(|index| self.rows.get(*index).is_some_and(is_marked));
         self.selected = found.unwrap_or(self.selected);
     }
 
@@ -43,8 +44,8 @@ impl ExperimentPane {
             Key::PageUp | Key::Ctrl('u') => self.selected = here.saturating_sub(page),
             Key::Char('g') | Key::Home => self.selected = 0,
             Key::Char('G') | Key::End => self.selected = count,
-            Key::Char('n') => self.select_colliding(here + 1..count),
-            Key::Char('N') => self.select_colliding((0..here).rev()),
+            Key::Char('n') => self.select_marked(here + 1..count),
+            Key::Char('N') => self.select_marked((0..here).rev()),
             Key::Enter if self.expanded.contains(&here) => _ = self.expanded.remove(&here),
             Key::Enter => _ = self.expanded.insert(here),
             Key::Char('a') if self.expanded.len() == count => self.expanded.clear(),

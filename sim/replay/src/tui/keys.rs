@@ -270,7 +270,7 @@ static KEYMAP: &[KeyBinding] = &[
         &[Char('x')],
         "x",
         A::Defer(Deferred::Experiment),
-        "show the requests of an experiment side by side, and back",
+        "show the calls of an experiment as a tree, and back",
         "panels",
     ),
     bind(

@@ -1,4 +1,4 @@
-//! Writes the requests of a finding as shell commands with `curl` and `jq`.
+//! Writes the requests of a finding as shell commands with `curl` or `grpcurl`, and `jq`.
 
 use super::credentials::Credentials;
 use super::python::{list_servers, name_server};
@@ -281,6 +281,22 @@ impl<'a> Shell<'a> {
                 _ => mark(&encoding.encode_variable(&to_session_variable(name), &mut before)),
             })
         };
+        if let Some(method) = &declaration.grpc {
+            let mut words = vec![format!(
+                "call {} {} {}",
+                to_identifier(&request.name),
+                to_word(&mark(&url)),
+                to_word(method)
+            )];
+            let headers = self.list_headers(request);
+            for (name, value) in headers.iter().filter(|(name, _)| *name != "Content-Type") {
+                let header = format!("{name}: {}", fill(value, Encoding::Plain));
+                words.push(format!("-H {}", to_word(&header)));
+            }
+            let body = fill(declaration.body.as_deref().unwrap_or("{}"), Encoding::Json);
+            words.push(format!("-d {}", to_word(&body)));
+            return (before, words.join(" \\\n  "));
+        }
         let Some(line) = &declaration.http else {
             let body = fill(declaration.body.as_deref().unwrap_or_default(), Encoding::Plain);
             let text = format!("{} {} {body}", declaration.line(), declaration.command.join(" "));
@@ -341,6 +357,18 @@ send() {
     -w "$name: %{http_code}\n" -X "$method" "$@"
   # A concurrent request must not read a partly written file.
   [ ! -f "$name.cookies" ] || mv "$name.cookies" cookies
+}
+"#;
+
+/// Defines the function for gRPC. `jq` filters use the field names of the `.proto` files, which
+/// `grpcurl` prints in camel case.
+pub(super) const CALL: &str = r#"# Arguments: NAME HOST:PORT METHOD [OPTION...]. Writes NAME.out.
+# Unless the server has reflection, set PROTO_FLAGS to '-import-path DIR -proto FILE'.
+call() {
+  local name=$1 address=${2#*://} method=$3; shift 3
+  grpcurl -plaintext -emit-defaults ${PROTO_FLAGS-} "$@" "$address" "$method" |
+    jq 'walk(if type == "object" then . + with_entries(.key |= gsub("(?<c>[A-Z])"; "_" + (.c | ascii_downcase))) else . end)' >"$name.out"
+  echo "$name: exit code ${PIPESTATUS[0]}"
 }
 "#;
 

@@ -2,15 +2,20 @@
 
 use super::credentials::Credentials;
 use super::curl::{self, Shell};
+use super::outage;
 use super::python::find_obstacle;
 use crate::output::formatting::{format_count, to_single_line};
+use squall_config::programs::{Config, Program};
+use squall_engine::plan::Plan;
 use squall_engine::sim::{Comparison, Violation};
-use squall_experiments::recipe::{Recipe, RecipeRequest, Sending, Symptom};
-use squall_replay::comparison::detail_of;
+use squall_experiments::recipe::{OutageRecipe, Recipe, RecipeRequest, Sending, Symptom};
+use squall_experiments::write_caption;
+use squall_replay::call_tree::{describe_marks, format_row, list_rows};
 use squall_replay::{Recording, build_story};
 
 /// How many of the last events of a story are listed.
 const EVENTS_MAX: usize = 40;
+const TREE_WIDTH: usize = 100;
 
 /// Formats a message as a paragraph. Its code spans stay, and no other character is markup.
 fn to_prose(message: &str) -> String {
@@ -68,7 +73,11 @@ fn format_steps(recipe: &Recipe, credentials: &Credentials) -> Vec<String> {
             Vec::from_iter(inputs).join(", ")
         )),
     ];
-    let mut commands = curl::SEND.to_string();
+    let has_grpc = recipe.list_all().any(|request| request.declaration.grpc.is_some());
+    let has_http = recipe.list_all().any(|request| request.declaration.http.is_some());
+    let functions = [(has_http, curl::SEND), (has_grpc, curl::CALL)].into_iter();
+    let mut commands =
+        String::from_iter(functions.filter_map(|(is_used, text)| is_used.then_some(text)));
     let mut add = |comment: &str, text: String| {
         commands.extend((!text.is_empty()).then(|| format!("\n# {comment}\n{text}")));
     };
@@ -108,41 +117,38 @@ fn format_differences(comparison: &Comparison) -> Vec<String> {
     for [field, actual, expected] in &comparison.differences {
         table += &format!("\n| {} | {} | {} |", to_cell(field), to_cell(expected), to_cell(actual));
     }
-    let note = "The expected values are those of the same service when it gets one request at \
-                a time. A field is a request or a table, and a path in its JSON.";
+    let note = "The expected values are those of the same service without faults, when it gets \
+                one request at a time. A field is a request or a table, and a path in its JSON.";
     vec!["## Expected and actual results".to_string(), note.to_string(), table]
 }
 
-fn format_statements(comparison: &Comparison) -> Vec<String> {
-    if comparison.steps.is_empty() {
+fn format_calls(comparison: &Comparison) -> Vec<String> {
+    let rows = list_rows(comparison);
+    if rows.is_empty() {
         return Vec::new();
     }
-    let mut text: String =
-        comparison.requests.iter().map(|own| to_single_line(own) + "\n").collect();
-    text += "\n";
-    for (index, (request, step)) in comparison.steps.iter().enumerate() {
-        let detail = detail_of(comparison, index);
-        let letter = request.map_or(" ", |own| if own == 0 { "A" } else { "B" });
-        let (mark, whole) =
-            if detail.collides { ('*', detail.whole.as_ref()) } else { (' ', None) };
-        text += &format!("{mark} {letter}  {}\n", to_single_line(whole.unwrap_or(step)));
-        let lines = if detail.collides {
-            &detail.lines[..]
-        } else {
-            &detail.lines[..detail.lines.len().min(1)]
-        };
-        if !lines.is_empty() {
-            text += &format!("       at {}\n", to_single_line(&lines.join(", called from ")));
-        }
+    let lines = rows.iter().flat_map(|row| format_row(row, TREE_WIDTH, row.detail.collides));
+    let text = String::from_iter(lines.map(|line| line + "\n"));
+    let (heading, mut note) = if comparison.requests.is_empty() {
+        ("## What each link carried", "Each entry is a client and its server.".to_string())
+    } else {
+        let note = "The calls are in the order in which they began, and each is indented below the \
+                    one that waits for it. A held call takes effect after its hold, and a statement \
+                    may wait for a lock.";
+        ("## What the requests did", note.to_string())
+    };
+    let marks = describe_marks(comparison, &rows);
+    note.extend((!marks.is_empty()).then(|| format!(" The marks are: {marks}.")));
+    vec![heading.to_string(), to_prose(&note), to_block("text", &text)]
+}
+
+/// Returns the commands that repeat an outage of a Compose project.
+fn format_outage(plan: &Plan, outage: &OutageRecipe) -> Vec<String> {
+    let config = Config::of_plan(plan).unwrap_or_default();
+    if !config.programs.values().any(Program::has_image) {
+        return Vec::new();
     }
-    let mut note =
-        "The steps are in the order in which they began. A held step takes effect after \
-                    its hold, and a statement may wait for a lock."
-            .to_string();
-    if comparison.details.iter().any(|detail| detail.collides) {
-        note += " Those with `*` collide.";
-    }
-    vec!["## What the requests did".to_string(), note, to_block("text", &text)]
+    vec!["## Steps to reproduce".to_string(), to_block("sh", &outage::write_commands(outage))]
 }
 
 fn format_story(recording: &Recording) -> Vec<String> {
@@ -196,16 +202,25 @@ pub(super) fn write_issue(
     redact: &dyn Fn(&str) -> String,
 ) -> String {
     let comparison = recording.outcome.stats.observations().comparison.unwrap_or_default();
-    let title = format_title(recipe.map(|(recipe, _)| recipe), violation);
+    let plan = &recording.header.plan;
+    let outage = OutageRecipe::of_plan(plan);
+    let title = match outage {
+        Some(_) => to_prose(&format!("Failure after an outage: {}", write_caption(plan))),
+        None => format_title(recipe.map(|(recipe, _)| recipe), violation),
+    };
     let mut parts = vec![format!("# {title}"), to_prose(&redact(&violation.sentence))];
     parts.extend(recipe.into_iter().flat_map(|(recipe, secrets)| format_steps(recipe, secrets)));
-    let mut results = [format_differences(&comparison), format_statements(&comparison)].concat();
-    if recipe.is_none() && comparison.steps.is_empty() {
+    parts.extend(outage.iter().flat_map(|outage| format_outage(plan, outage)));
+    let mut results = [format_differences(&comparison), format_calls(&comparison)].concat();
+    if recipe.is_none() && list_rows(&comparison).is_empty() {
         results.extend(format_story(recording));
     }
     parts.extend(results.iter().map(|text| redact(text)));
     parts.push("## Reproducing it".to_string());
-    parts.push(describe_limits(recipe.map(|(recipe, _)| recipe)));
+    parts.push(match outage {
+        Some(_) => "This needs no exact timing, but a shorter outage may not show it.".to_string(),
+        None => describe_limits(recipe.map(|(recipe, _)| recipe)),
+    });
     let origin = "This was found with squall, a deterministic simulator, and these results are \
                   those of a simulated run.";
     parts.push(origin.to_string());

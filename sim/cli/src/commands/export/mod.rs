@@ -4,6 +4,7 @@
 mod credentials;
 mod curl;
 mod markdown;
+mod outage;
 mod python;
 
 use crate::catalogue::Catalogue;

@@ -12,7 +12,7 @@ use crate::ops::test_result::describe_impact;
 use crate::ops::test_result::{Notice, TestResult, WARNINGS_DIRECTORY};
 use crate::options::SourceArgs;
 use crate::output::formatting::{format_count, to_single_line};
-use squall_explore::sweep::{Finding, read_summary};
+use squall_explore::sweep::{Finding, Summary, read_summary};
 use squall_explore::symptom::group_signature;
 use squall_explore::{RunVerdict, files};
 use squall_replay::{GroupReport, TestOverview, render_sweep_index, render_test_index};
@@ -57,7 +57,7 @@ pub(super) fn write_sweep_reports(
     let paths = HostPaths::new(console).with_inputs(scenarios).with_inputs([dir.as_str()]);
     let summary = secrets::hide_in_summary(&summary);
     let page = paths.redact(&match &test {
-        Some(test) => render_test_index(&summary, &to_overview(test), &reports),
+        Some(test) => render_test_index(&summary, &to_overview(test, &summary), &reports),
         None => render_sweep_index(&summary, &reports),
     });
     let exit = search_exit_status(is_incomplete, console);
@@ -71,8 +71,21 @@ pub(super) fn write_sweep_reports(
     Ok(exit)
 }
 
+/// Lists the report of the API trial, the notes, and the differences that the test has ignored.
+fn list_details(test: &TestResult, summary: &Summary) -> Vec<String> {
+    let mut lines = test.trial.clone();
+    lines.extend(test.notes.iter().map(|note| format!("note: {note}")));
+    for (excuse, operations) in &test.excused {
+        let operations = Vec::from_iter(operations.iter().cloned()).join(", ");
+        lines.push(format!("excused: {excuse}: {operations}"));
+    }
+    let masked = summary.lanes.iter().flat_map(|lane| lane.tally.observations().rows.masked_fields);
+    lines.extend(masked.map(|field| format!("not compared, because it varies: {field}")));
+    lines
+}
+
 /// Returns what the index shows of a test, with a table of operations by kinds of experiment.
-fn to_overview(test: &TestResult) -> TestOverview {
+fn to_overview(test: &TestResult, summary: &Summary) -> TestOverview {
     let kinds = Vec::from_iter(test.coverage.experiments.keys().cloned());
     let mut overview = TestOverview::default();
     overview.headline.clone_from(&test.headline);
@@ -80,6 +93,11 @@ fn to_overview(test: &TestResult) -> TestOverview {
     for Notice { severity, message, .. } in &test.notices {
         overview.notices.push(format!("{}: {message}", severity.name()));
     }
+    overview.notices.extend(test.limits.iter().map(|limit| format!("untested: {limit}")));
+    for (number, heading) in (1..).zip(&test.headings) {
+        overview.titles.insert(heading.stem.clone(), format!("{number}. {}", heading.title));
+    }
+    overview.details = list_details(test, summary);
     for (name, dependency) in &test.coverage.dependencies {
         let service = overview.dependencies.entry(name.clone()).or_default();
         service.callers = dependency.callers.iter().cloned().collect();

@@ -1,6 +1,7 @@
 //! Command-line arguments of `squall sweep` and `squall merge`.
 
 use crate::host::exit::CliError;
+use crate::ops::finding_numbers::DEFAULT_OUT_DIR;
 use crate::ops::inputs;
 use crate::options::{LimitArgs, RequestArgs, heading};
 use crate::output::formatting::shell_quote;
@@ -160,7 +161,6 @@ impl ShrinkingArgs {
     }
 }
 
-pub(super) const DEFAULT_OUT_DIR: &str = "squall-out";
 const DEFAULT_SHRINK_TIME: &str = "1m";
 
 const AFTER: &str = "\

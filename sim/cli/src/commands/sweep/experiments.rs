@@ -9,7 +9,7 @@ use squall_engine::run::Ending;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::PlanError;
 use squall_experiments::{
-    ExperimentResult, FindingKey, Next, Search, Ticket, TimeLimit, record_failure,
+    ExperimentResult, FindingKey, Next, Search, Ticket, TimeLimit, record_failure, write_caption,
 };
 use squall_explore::FinishedRun;
 use squall_explore::sweep::{Finding, RunFeedback, Strategy, Task, Variant};
@@ -53,6 +53,8 @@ pub(super) struct State {
     pub(super) lines: Lines,
     /// The work of each running task, and when it began.
     running: BTreeMap<u64, (Work, Duration)>,
+    /// What each running task tries.
+    pub(super) captions: BTreeMap<u64, String>,
     /// The result of each worker thread's latest run, until the search has recorded it.
     results: Vec<(ThreadId, ExperimentResult)>,
     /// The running tasks that repeat a finding of an earlier test.
@@ -176,11 +178,9 @@ impl<'a> Dispatcher<'a> {
         }
         Ok(())
     }
-}
 
-/// A task's number and seed mean nothing here, and one for the wrong variant is skipped.
-impl Strategy for &Dispatcher<'_> {
-    fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
+    /// A task's number and seed mean nothing here, and one for the wrong variant is skipped.
+    fn start(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
         let (mut guard, now) = (self.state(), (self.clock)());
         let state = &mut *guard;
         let is_experiment = state.search.is_some() && task.lane == 0;
@@ -216,6 +216,15 @@ impl Strategy for &Dispatcher<'_> {
         }
         Ok(None)
     }
+}
+
+impl Strategy for &Dispatcher<'_> {
+    fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
+        let plan = self.start(variant, task)?;
+        let caption = plan.as_ref().map(|plan| (task.number, write_caption(plan)));
+        self.state().captions.extend(caption);
+        Ok(plan)
+    }
 
     /// All runs are one generation, since a new one would boot again.
     fn generation(&self) -> Option<u64> {
@@ -226,6 +235,7 @@ impl Strategy for &Dispatcher<'_> {
         let state = &mut *self.state();
         let (work, began) = state.running.remove(&task.number).expect("the task was planned here");
         state.repeating.remove(&task.number);
+        state.captions.remove(&task.number);
         let elapsed = (self.clock)().saturating_sub(began);
         let result = state.take_result();
         match (work, &mut state.search, &mut state.seeds) {

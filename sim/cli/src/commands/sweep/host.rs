@@ -14,7 +14,7 @@ use squall_explore::controls::Controls;
 use squall_explore::job::Job;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::failures::FailureStore;
-use squall_explore::sweep::{Finding, OutputDir, Sweep, SweepEnvironment, Task};
+use squall_explore::sweep::{Finding, OutputDir, Progress, Sweep, SweepEnvironment, Task};
 use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use squall_explore::{Executor, FinishedRun};
 use std::time::Duration;
@@ -26,6 +26,12 @@ pub(super) trait Observer: Sync {
 
     /// Called whenever the summary is saved. A write error is recorded in `dir`.
     fn save_progress(&self, sweep: &Sweep<'_>, dir: &OutputDir);
+
+    /// Called after that, in place of the sweep's own display of its progress.
+    fn show_progress(&self, progress: &Progress, dir: &OutputDir, console: &mut Console<'_>);
+
+    /// Replaces the last call of [`Observer::show_progress`].
+    fn end_progress(&self, progress: &Progress, dir: &OutputDir, console: &mut Console<'_>);
 }
 
 /// The host environment in which a sweep runs.

@@ -103,7 +103,7 @@ impl ProgressReporter {
 }
 
 /// Formats a wall-clock duration coarsely, such as `41 s`, `35 min` or `2.5 h`.
-fn format_approx_duration(time: Duration) -> String {
+pub(super) fn format_approx_duration(time: Duration) -> String {
     match time.as_secs() {
         seconds @ 0..120 => format!("{seconds} s"),
         seconds @ 120..7_200 => format!("{} min", seconds / 60),

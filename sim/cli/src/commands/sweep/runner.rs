@@ -49,7 +49,7 @@ pub(super) struct EndedSweep<'a> {
 
 pub(super) struct Runner<'a> {
     catalogue: &'a Catalogue,
-    options: &'a SweepArgs,
+    pub(super) options: &'a SweepArgs,
     pub(super) settings: &'a SweepSettings,
     pub(super) shard: Shard,
     pub(super) known: KnownFailures,
@@ -287,20 +287,23 @@ fn run_with_progress(
         Search::Planned(_) => Some(sweep.space.run_count()).filter(|runs| *runs < u64::MAX),
         Search::Exhaustive { .. } | Search::Experiments(..) => None,
     };
-    let mut reporter = ProgressReporter::new(console, runs, settings.time_limit);
+    let mut reporter =
+        host.observer.is_none().then(|| ProgressReporter::new(console, runs, settings.time_limit));
     let mut last_saved = (console.clock)();
     let mut on_progress = |progress: &dyn Fn() -> Progress| {
         let now = (console.clock)();
         let due = now.saturating_sub(last_saved) >= CHECKPOINT_INTERVAL;
-        if !due && !reporter.is_due(console) {
+        let reporter = reporter.as_mut().filter(|reporter| reporter.is_due(console));
+        if !due && reporter.is_none() {
             return;
         }
         let progress = progress();
         if due {
             last_saved = now;
             host.dir.record_error(save_summary(&progress));
+            host.observer.inspect(|observer| observer.show_progress(&progress, host.dir, console));
         }
-        if reporter.is_due(console) {
+        if let Some(reporter) = reporter {
             reporter.update(&progress, console);
         }
     };
@@ -315,11 +318,12 @@ fn run_with_progress(
             search_exhaustively(sweep, settings.seeds.clone(), options, host, &mut on_progress)
         }
     };
-    reporter.finish();
+    reporter.inspect(ProgressReporter::finish);
     let (progress, points) = progress?;
+    host.dir.record_error(save_summary(&progress));
+    host.observer.inspect(|observer| observer.end_progress(&progress, host.dir, console));
     if let Some(note) = boots.describe() {
         console.eprint_line(&format!("squall: {note}"));
     }
-    host.dir.record_error(save_summary(&progress));
     Ok((progress, points, code_coverage::write_files(&collector.take(), host.dir)))
 }

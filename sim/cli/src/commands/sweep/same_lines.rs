@@ -32,18 +32,27 @@ pub(super) fn gather(lines: &Lines, findings: &mut Vec<Finding>) {
     *findings = order.into_iter().map(|index| all[index].clone()).collect();
 }
 
-/// Formats a finding in short, if one of those `before` it has the same lines, or else is a warning
-/// about the same table. `file` is its repro.
+/// Finds one of the findings `before` that has the same lines, or else is a warning about the same
+/// table. Returns what they share, and its index.
+pub(super) fn find_repeated(
+    lines: &Lines,
+    before: &[&Finding],
+    finding: &Finding,
+) -> Option<(&'static str, usize)> {
+    match find_first(lines, before, finding) {
+        Some(first) => Some(("at the same lines", first)),
+        None => Some(("in the same table", find_same_table(before, finding)?)),
+    }
+}
+
+/// Formats a finding in short, if it [repeats](find_repeated) another. `file` is its repro.
 pub(super) fn format_repeated(
     lines: &Lines,
     before: &[&Finding],
     (finding, file): (&Finding, &str),
     paint: OutputStyle,
 ) -> Option<Vec<String>> {
-    let (place, first) = match find_first(lines, before, finding) {
-        Some(first) => ("at the same lines", first),
-        None => ("in the same table", find_same_table(before, finding)?),
-    };
+    let (place, first) = find_repeated(lines, before, finding)?;
     let cause = to_single_line(finding.cause.as_deref().unwrap_or(&finding.signature));
     Some(vec![
         format!("{:>3}  {place} as {}: {cause}", before.len() + 1, first + 1),

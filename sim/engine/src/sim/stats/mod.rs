@@ -20,7 +20,7 @@ pub use client_errors::ErrorCounts;
 pub use crashes::CrashLosses;
 pub(crate) use ledger::StatsAggregator;
 pub use observations::{
-    Comparison, EndedProcess, Observations, ObservedFailure, Outage, RepeatedLine,
+    CallRow, Comparison, EndedProcess, Observations, ObservedFailure, Outage, RepeatedLine,
     RouteAvailability, RouteStats, StepDetail, StuckLink, UnresolvedName,
 };
 pub use phases::{PhaseStats, PhaseValue};

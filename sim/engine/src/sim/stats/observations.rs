@@ -67,6 +67,13 @@ pub struct Comparison {
     /// One entry for each of `steps`, if the experiment has failed or warned.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub details: Vec<StepDetail>,
+    /// If the experiment has failed or warned, its calls with their responses, in order of time.
+    /// Those of an outage are its links.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<CallRow>,
+    /// A name for the harm, if it says more than the reason code.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
     /// The names of the two sides.
     pub sides: [String; 2],
     /// Each field that differs, with its value on each side.
@@ -82,6 +89,9 @@ pub struct Comparison {
     /// Facts about the programs that are no findings, such as a database that cannot be read.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// The `notes` that name something which experiments cannot test.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub limits: Vec<String>,
     /// Why the experiment has tested nothing.
     pub vacuous: Option<String>,
     /// The message of a violation that still needs the wait for a recovery.
@@ -104,6 +114,35 @@ pub struct StepDetail {
     /// Whether the message of the failure names this step as a part of the race.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub collides: bool,
+}
+
+/// A call, a message, a file operation or a remark in the tree of a [`Comparison`].
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct CallRow {
+    /// The index of the request that has caused the call, if that is known.
+    pub request: Option<usize>,
+    /// How many calls wait for this one. It is 0 if its cause is unknown.
+    pub depth: usize,
+    /// A remark has neither of these, and a file operation has no caller.
+    pub caller: String,
+    pub callee: String,
+    pub text: String,
+    pub response: String,
+    /// Whether the row is a fault or a hold, or the call at which that begins.
+    pub is_fault: bool,
+    /// [`CallRow::WITH_FAULT`] or [`CallRow::WITHOUT_FAULT`], if only one of these runs has the row.
+    pub only_in: Option<usize>,
+    #[serde(flatten)]
+    pub detail: StepDetail,
+}
+
+#[doc(hidden)]
+impl CallRow {
+    pub const WITH_FAULT: usize = 0;
+    pub const WITHOUT_FAULT: usize = 1;
 }
 
 /// A service that no longer uses another after the faults, although it does without them.

@@ -2,7 +2,7 @@
 
 use super::sending::Attempt;
 use super::symptoms;
-use crate::data::{Delay, Harm, Symptom, Symptoms, WorkProfile, WorkReport};
+use crate::data::{Delay, Harm, LinkState, Symptom, Symptoms, WorkProfile, WorkReport};
 use crate::run::caller::{PAUSE, SESSION};
 use crate::run::script::Script;
 use crate::run::system::Watch;
@@ -26,6 +26,14 @@ pub(crate) type Round<'a> = &'a dyn Fn(&mut Script<'_, '_>) -> Symptoms;
 
 pub(super) fn list_ages(limit: Span) -> impl Iterator<Item = Span> {
     AGES.into_iter().map(Span::secs).filter(move |age| *age < limit).chain([limit])
+}
+
+impl LinkState {
+    /// Returns the open connections, and takes the calls of the rounds since the last such state.
+    pub(crate) fn take(script: &mut Script<'_, '_>, profile: &WorkProfile) -> LinkState {
+        let connections = profile.topology.list_open_links(script.caller);
+        LinkState { connections, calls: std::mem::take(&mut script.round_calls) }
+    }
 }
 
 impl WorkProfile {
@@ -72,6 +80,7 @@ impl WorkProfile {
             }
         }
         script.caller.system.take_steps();
+        script.round_calls.extend(calls);
         // A new value alone may name a restarted process. With a missing call, work has failed.
         let lacks_call = unsettled.keys().any(|symptom| symptom.harm == Harm::MissingCall);
         for (Symptom { harm, field }, evidence) in unsettled {
@@ -98,6 +107,7 @@ impl WorkProfile {
         for _ in 0..ROUNDS_MAX {
             let is_late = script.caller.system.now() >= deadline;
             script.caller.system.forget_exchanges();
+            script.round_calls.clear();
             report.symptoms = round(script);
             streaks.retain(|symptom, _| report.symptoms.contains_key(symptom));
             for symptom in report.symptoms.keys() {
@@ -112,7 +122,7 @@ impl WorkProfile {
         }
         report.is_clean = report.symptoms.is_empty();
         report.symptoms.retain(|symptom, _| streaks[symptom] >= STREAK);
-        report.open_links = self.topology.list_open_links(script.caller);
+        report.links[2] = LinkState::take(script, self);
         if script.confirms_work {
             report.delays = confirm(script, &report.symptoms, round);
         }

@@ -3,6 +3,7 @@
 
 mod faults;
 mod impact;
+mod links;
 pub(crate) mod listing;
 mod tracking;
 
@@ -11,8 +12,8 @@ use super::new_work::rounds::COPIES;
 use super::new_work::rules::{self, Context};
 use crate::compare::judge::Judge;
 use crate::data::{
-    Discovery, Disturbance, Experiment, Impact, Outage, RoundResult, Schedule, Symptoms, Trial,
-    Verdict, WorkProfile, WorkReport,
+    Discovery, Disturbance, Experiment, Harm, Impact, LinkState, Outage, RoundResult, Schedule,
+    Symptoms, Trial, Verdict, WorkProfile, WorkReport,
 };
 use crate::run::caller::{PAUSE, SESSION};
 use crate::run::script::Script;
@@ -112,8 +113,8 @@ impl Outage {
         let (mut sentences, mut reconnected) = (Vec::new(), Vec::new());
         for client in profile.topology.list_callers(&server.name) {
             let link = (client.name.clone(), server.name.clone());
-            let [earlier, open] = [&report.earlier_links, &report.open_links]
-                .map(|all| all.iter().filter(|other| **other == link).count());
+            let [earlier, _, open] =
+                report.links.each_ref().map(|state| state.count_connections(&link));
             if open < earlier {
                 sentences.push(format!(
                     "Open connections from `{}`: {open}, against {earlier} before.",
@@ -136,7 +137,7 @@ impl Standalone for Outage {
         let profile = trial.profile.clone().ok_or(NO_PROFILE)?;
         // This round fills the pools of connections.
         profile.run_round(script, COPIES);
-        let earlier_links = profile.topology.list_open_links(script.caller);
+        let before = LinkState::take(script, &profile);
         let (mut tracker, mut impact) =
             (Tracker::new(&profile, &self.disturbance), Impact::default());
         let start = if self.tracks_writes {
@@ -150,6 +151,7 @@ impl Standalone for Outage {
             end = start + self.length;
             write_lightly(script, &profile, end, INTERVAL);
         }
+        let during = LinkState::take(script, &profile);
         self.end(script.caller)?;
         script.caller.recover();
         script.caller.retries = 0;
@@ -163,7 +165,8 @@ impl Standalone for Outage {
         });
         rounds.push(RoundResult::new(script.caller.system.now(), &report.symptoms));
         report.symptoms.extend(stale);
-        trial.work = Some(WorkReport { impact, earlier_links, returned_at: end, rounds, ..report });
+        [report.links[0], report.links[1]] = [before, during];
+        trial.work = Some(WorkReport { impact, returned_at: end, rounds, ..report });
         Ok(())
     }
 
@@ -176,15 +179,22 @@ impl Standalone for Outage {
         let Some((profile, report)) = trial.profile.as_ref().zip(trial.work.as_ref()) else {
             return Ok(());
         };
-
+        let mut remarks = Vec::new();
+        if report.symptoms.keys().all(|symptom| symptom.harm != Harm::MissingCall) {
+            remarks.extend(links::describe_silent(profile, report));
+        }
+        remarks.extend(self.describe_links(profile, report));
         let context = Context {
             experiment: judge.experiment.clone(),
             control: judge.experiment.with_schedule(self.to_control()),
             fault: self.describe(),
-            remarks: self.describe_links(profile, report),
+            remarks,
             waiver: judge.experiment.waiver(),
         };
         let decision = rules::judge_experiment(judge, trial, context, verdict)?;
+        if verdict.failure.is_some() {
+            verdict.comparison.calls = links::list_rows(profile, report);
+        }
         let symptom = verdict.failure.as_ref().map(|failure| failure.cause.clone());
         verdict.result.discovery =
             Some(Discovery::Outage { impact: report.to_impact(&decision), symptom });

@@ -449,6 +449,14 @@ impl ClusterProgress {
         Some(message + &self.describe_unready_nodes(roster))
     }
 
+    pub(crate) fn list_starting(&self, roster: &Roster) -> Vec<NodeId> {
+        let members = roster.nodes().zip(&self.members);
+        members
+            .filter(|(_, member)| member.status == Status::Starting)
+            .map(|(node, _)| node)
+            .collect()
+    }
+
     /// Lists the nodes that are down or not ready, as a message suffix such as
     /// `; db1 is down; web1 is not ready`.
     pub(crate) fn describe_unready_nodes(&self, roster: &Roster) -> String {

@@ -1,13 +1,15 @@
-//! Draws an experiment: its message, its requests in columns, and its differences.
+//! Draws an experiment: its message, its tree of calls, and its differences.
 
 use super::RenderContext;
 use super::canvas::{Canvas, Row, TextStyle};
-use crate::comparison::{detail_of, format_difference, format_headings, format_step, wrap};
+use crate::call_tree::{describe_marks, format_row};
+use crate::comparison::{format_difference, wrap};
 use crate::tui::experiment_pane::ExperimentPane;
 use ratatui::layout::Rect;
+use squall_engine::sim::CallRow;
 
 pub(super) const HINTS: &str =
-    "j/k move  n/N next *  Enter whole  a all whole  x events  ? help  q quit";
+    "j/k move  n/N next mark  Enter expand  a expand all  x events  ? help  q quit";
 
 /// Draws the items that fit, with the `selected` one in view. Returns how many rows are above and
 /// below those.
@@ -35,7 +37,7 @@ fn draw_items(
 
 fn describe_hidden([above, below]: [usize; 2]) -> String {
     let parts = [(above, "above"), (below, "below")].into_iter().filter(|(count, _)| *count > 0);
-    parts.map(|(count, side)| format!("  {count} more {side}")).collect()
+    parts.map(|(count, side)| format!("  {count} {side}")).collect()
 }
 
 pub(super) fn draw_experiment(
@@ -43,12 +45,12 @@ pub(super) fn draw_experiment(
     scene: &RenderContext<'_>,
     pane: &ExperimentPane,
 ) {
-    let ExperimentPane { comparison, selected, expanded } = pane;
+    let ExperimentPane { comparison, rows: calls, selected, expanded } = pane;
     let (width, height) = (canvas.width(), canvas.height());
-    let (room, step_count) = (usize::from(width - 2), comparison.steps.len());
+    let (room, step_count) = (usize::from(width - 2), calls.len());
     let message = scene.recording.violation().map(|violation| wrap(&violation.sentence, room));
     let mut message = message.unwrap_or_default();
-    let shown = usize::from(height / 5);
+    let shown = usize::from(height / 4);
     if message.len() > shown {
         let rest = message.split_off(shown - 1);
         message.push(rest.join(" "));
@@ -68,16 +70,21 @@ pub(super) fn draw_experiment(
     let rows = rows.min(share.into()) as u16;
     let bottom = if rows == 0 { height - 1 } else { height - 3 - rows };
 
-    let to_item = |index: usize| {
-        let collides = detail_of(comparison, index).collides;
-        let style = if collides { TextStyle::Violation } else { TextStyle::Plain };
-        (format_step(comparison, index, room, expanded.contains(&index)), style)
+    let to_item = |(index, row): (usize, &CallRow)| {
+        let style = match row.only_in {
+            _ if row.detail.collides || row.is_fault => TextStyle::Violation,
+            Some(_) => TextStyle::Bold,
+            None => TextStyle::Plain,
+        };
+        (format_row(row, room, expanded.contains(&index)), style)
     };
-    let area = Rect::new(0, top + 2, width - 1, bottom - top - 2);
-    let steps = Vec::from_iter((0..step_count).map(to_item));
-    let hidden = draw_items(canvas, area, steps, Some(*selected).filter(|own| *own < step_count));
-    canvas.draw_rule(top, 0, width, &format!("Steps  * collides{}", describe_hidden(hidden)));
-    canvas.draw_text(1, top + 1, &format_headings(comparison, room), TextStyle::Bold);
+    let area = Rect::new(0, top + 1, width - 1, bottom - top - 1);
+    let items = Vec::from_iter(calls.iter().enumerate().map(to_item));
+    let hidden =
+        draw_items(canvas, area, items, Some(*selected).filter(|index| *index < step_count));
+    let name = if comparison.requests.is_empty() { "Links" } else { "Calls" };
+    let title = format!("{name}  {}", describe_marks(comparison, calls));
+    canvas.draw_rule(top, 0, width, &(title.trim_end().to_string() + &describe_hidden(hidden)));
     if rows > 0 {
         let area = Rect::new(0, bottom + 2, width - 1, rows);
         let hidden = draw_items(canvas, area, differences, selected.checked_sub(step_count));

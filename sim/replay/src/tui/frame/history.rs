@@ -5,7 +5,8 @@
 
 use super::RenderContext;
 use super::canvas::{Row, TextStyle, plain_span};
-use crate::comparison::{format_differences, format_steps};
+use crate::call_tree::format_tree;
+use crate::comparison::format_differences;
 use crate::recording::Recording;
 use squall_engine::ids::EventId;
 use squall_engine::sim::Comparison;
@@ -61,12 +62,12 @@ pub(crate) fn render_history_panel(
 /// Renders the last steps of an experiment's requests, and the fields that differ.
 fn render_comparison(comparison: &Comparison, width: usize, height: usize) -> Vec<Row> {
     let (mut steps, mut differences) =
-        (format_steps(comparison, width), format_differences(comparison, width));
+        (format_tree(comparison, width), format_differences(comparison, width));
     differences.truncate(height.saturating_sub(steps.len()).max(2));
     let room = height.saturating_sub(differences.len()).max(2);
     if steps.len() > room {
         let omitted = steps.len() - room + 1;
-        steps.splice(1..=omitted, [format!("({omitted} earlier lines; x shows all)")]);
+        steps.splice(..omitted, [format!("({omitted} earlier lines; x shows all)")]);
     }
     let differences = differences.into_iter().map(|line| vec![(line, TextStyle::Violation)]);
     steps.into_iter().map(|line| vec![plain_span(line)]).chain(differences).collect()

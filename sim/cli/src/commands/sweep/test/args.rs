@@ -1,6 +1,7 @@
 //! Command-line arguments of `squall test`.
 
-use crate::commands::sweep::args::{DEFAULT_OUT_DIR, ShrinkingArgs, SweepArgs, SweepStrategy};
+use crate::commands::sweep::args::{ShrinkingArgs, SweepArgs, SweepStrategy};
+use crate::ops::finding_numbers::DEFAULT_OUT_DIR;
 use crate::options::{LimitArgs, RequestArgs, heading};
 use crate::output::formatting::shell_quote;
 
@@ -45,6 +46,9 @@ pub(crate) struct TestArgs {
     #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR)]
     #[arg(help_heading = heading::OUTPUT)]
     out: String,
+    /// Also print the details of the API trial, the notes, and the differences that were ignored.
+    #[arg(long, help_heading = heading::OUTPUT)]
+    pub(super) verbose: bool,
     /// Print JSON: one object per line for each group of failures, the coverage and a summary.
     #[arg(long, help_heading = heading::OUTPUT)]
     pub(crate) json: bool,
@@ -52,8 +56,8 @@ pub(crate) struct TestArgs {
 
 const AFTER: &str = "\
 The test sends requests that race or meet a fault, and compares the results with the service's own
-sequential runs. A fifth of the time goes to ordinary seeds. The first line of the result says how
-much was covered.
+sequential runs. A fifth of the time goes to ordinary seeds. Each finding is printed when it is
+confirmed, and `squall replay 1` shows the first. The summary says how much was covered.
 
 The next test with the same output directory repeats the findings, and then continues with what has
 not been tried. `squall help guide test` has the details.";

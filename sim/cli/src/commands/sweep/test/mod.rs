@@ -4,11 +4,14 @@
 mod args;
 mod budget;
 mod error;
+mod findings;
+mod live;
 mod operations;
 mod port_probes;
 mod printing;
 mod recorder;
 mod report;
+mod titles;
 mod tried;
 mod verdict;
 
@@ -23,11 +26,12 @@ use super::{SweepArgs, SweepSettings, output, pairs, shard};
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
-use crate::ops::api::TrialLimit;
+use crate::ops::api::{TrialLimit, print_trial};
 use crate::ops::cancellation::cancel_when;
 use crate::ops::inputs::{self, TriedScenario};
 use crate::ops::test_result::{TestResult, WARNINGS_DIRECTORY, warning_file};
 use budget::{Budget, GRACE};
+use live::LiveView;
 use operations::Inventory;
 use recorder::Recorder;
 use serde::Deserialize;
@@ -92,6 +96,10 @@ fn run_test(
         inventory: Inventory { derivation, ..Inventory::default() },
         tried,
     };
+    test.initial.is_verbose = args.verbose;
+    if !test.initial.is_trial_unfinished {
+        test.initial.trial.clone_from(&test.inventory.derivation.report);
+    }
     test.initial.labels = test.inventory.list_labels();
     let Some(mut planner) = planner else {
         let runner = Runner::open(catalogue, &options, &settings, locked, console)?;
@@ -116,6 +124,8 @@ fn run_test(
         return test.end_early(&runner, console);
     }
 
+    let report = &test.initial.trial;
+    print_trial(if args.verbose { report } else { &report[..report.len().min(1)] }, console);
     let (variants, dispatcher) = test.prepare(planner, shard, time_limit, console)?;
     settings.time_limit = Some(budget.deadline.saturating_sub((console.clock)()));
     let runner = Runner::open(catalogue, &options, &settings, locked, console)?;
@@ -215,13 +225,14 @@ impl Test {
         console: &mut Console<'_>,
     ) -> Result<Exit, CliError> {
         let (clock, interrupted, host) = (console.clock, console.interrupted, runner.host(console));
-        // The first line of a test's standard output is its result.
         console.eprint_line(&runner.format_heading(&format!("test · {}", self.scenario)));
         let mut search = runner::Search::Experiments(dispatcher);
         let sweep = cancel_when(interrupted, |job| {
             runner.prepare(variants, &search, &SweepHost { job: Some(job), ..host }, console)
         })?;
-        let recorder = Recorder::new(&self.scenario, &self.tried, dispatcher, budget);
+        let view = LiveView::new(&runner.options.out, runner.options.json, console);
+        let recorder =
+            Recorder::new(&self.scenario, &self.tried, dispatcher, budget, &runner.known, view);
         let is_search_over =
             || interrupted() || clock() >= budget.search_end() && !dispatcher.is_repeating();
         let ended = cancel_when(&is_search_over, |job| {
@@ -230,7 +241,7 @@ impl Test {
         })?;
         let seeds = ended.progress.tallies.last().expect("a test has seeds");
         let mut result = self.result(dispatcher, seeds, &runner.known);
-        result.lines.extend(recorder.into_lines());
+        recorder.complete(&mut result);
         let (mut mode, mut deadline) = (runner.settings.shrink_mode(runner.shard), None);
         if let ShrinkMode::Shrink(limit) = &mut mode {
             *limit = budget.shrink_time(clock());
@@ -245,6 +256,7 @@ impl Test {
     /// Reports a test whose trial is unfinished, or whose operations are not worth any run.
     fn end_early(self, runner: &Runner<'_>, console: &mut Console<'_>) -> Result<Exit, CliError> {
         let mut result = self.result_without_runs();
+        print_trial(&result.trial, console);
         runner.finish_without_runs(self.scenario, &mut result, self.command, console)
     }
 
@@ -288,7 +300,7 @@ impl Test {
             result.coverage = search.covered();
             let summary = search.summary();
             (result.excused, result.failed) = (summary.excused, summary.failed);
-            result.notes = summary.notes;
+            (result.notes, result.limits) = (summary.notes, summary.limits);
             for violation in search.unconfirmed() {
                 let finding = self.to_finding(violation);
                 result.unconfirmed.push(Finding { known: known.covers(&finding), ..finding });

@@ -1,11 +1,10 @@
-//! Formats the parts of a test's report that a sweep lacks.
+//! Formats the summary of a test, and the details that `--verbose` adds.
 
 use crate::commands::sweep::pairs::{format_facts, format_notes, format_screened};
-use crate::commands::sweep::same_lines::format_repeated;
 use crate::host::console::OutputStyle;
 use crate::host::exit::Exit;
-use crate::ops::test_result::{Notice, TestResult, describe_impact, warning_file};
-use crate::output::formatting::{format_count, format_number, shell_quote_path};
+use crate::ops::test_result::{Notice, TestResult, describe_impact};
+use crate::output::formatting::{format_count, format_number, to_single_line};
 use crate::output::observations::{format_unreached, format_unresolved_names};
 use crate::output::table::{format_paragraph, format_row};
 use crate::output::verdict::format_warning_hint;
@@ -52,13 +51,14 @@ fn is_about_writes(notice: &Notice) -> bool {
 
 impl TestResult {
     /// Formats the writes that do not work. They precede the findings, which say nothing of them.
-    pub(super) fn format_failing_writes(&self, paint: OutputStyle) -> Vec<String> {
+    fn format_failing_writes(&self, paint: OutputStyle) -> Vec<String> {
         let mut lines = Vec::new();
         for notice in self.notices.iter().filter(|notice| is_about_writes(notice)) {
             lines.extend(format_paragraph(notice.severity.name(), &notice.message, paint));
         }
         if !lines.is_empty() {
-            let hint = "put curl commands that work into a script, and add --api flow.sh";
+            let hint =
+                "put curl commands that work into a script for --api; --verbose shows the errors";
             lines.extend(format_paragraph("hint", hint, paint));
         }
         lines
@@ -75,44 +75,19 @@ impl TestResult {
             .collect()
     }
 
-    pub(in crate::commands::sweep) fn format_headline(
-        &self,
-        exit: u8,
-        paint: OutputStyle,
-    ) -> String {
-        let is_whole = self.notices.is_empty() && self.warnings.iter().all(|own| own.known);
-        if exit == Exit::Violated.code() {
-            paint.failure(&self.headline)
+    fn format_headline(&self, exit: u8, paint: OutputStyle) -> Vec<String> {
+        let is_whole = self.notices.is_empty() && self.warnings.iter().all(|warning| warning.known);
+        let color = if exit == Exit::Violated.code() {
+            OutputStyle::failure
         } else if exit == Exit::Fine.code() && is_whole {
-            paint.success(&self.headline)
+            OutputStyle::success
         } else {
-            paint.warning(&self.headline)
-        }
+            OutputStyle::warning
+        };
+        paint.wrap_line(&self.headline).iter().map(|line| color(paint, line)).collect()
     }
 
-    /// Formats the warnings, numbered after the groups of failures.
-    fn format_warnings(&self, summary: &Summary, out: &str, paint: OutputStyle) -> Vec<String> {
-        let (mut lines, all) =
-            (Vec::new(), Vec::from_iter(summary.groups.iter().chain(&self.warnings)));
-        for (index, warning) in (summary.groups.len()..).zip(&self.warnings) {
-            let (number, file) =
-                (index + 1, format!("{}/{}", out.trim_end_matches('/'), warning_file(warning)));
-            if let Some(short) =
-                format_repeated(&self.lines, &all[..index], (warning, &file), paint)
-            {
-                lines.extend(short);
-                continue;
-            }
-            let level = if warning.known { "known warning" } else { "warning" };
-            let (signature, runs) = (&warning.signature, format_count(warning.runs, "run"));
-            lines.push(format!("{number:>3}  {}, {level} · {runs}", paint.warning(signature)));
-            lines.extend(paint.wrap_message(&warning.sentence, 5));
-            lines.push(format!("     {}", paint.dim(&shell_quote_path(&file))));
-        }
-        lines
-    }
-
-    fn format_dependencies(&self, paint: OutputStyle) -> Vec<String> {
+    pub(super) fn format_dependencies(&self, paint: OutputStyle) -> Vec<String> {
         let (mut texts, mut unmeasured) = (Vec::new(), Vec::new());
         for (name, dependency) in &self.coverage.dependencies {
             if dependency.outage.is_some() {
@@ -131,16 +106,44 @@ impl TestResult {
             .collect()
     }
 
-    /// Formats what follows the groups of failures.
-    pub(in crate::commands::sweep) fn format_details(
-        &self,
-        summary: &Summary,
-        out: &str,
-        paint: OutputStyle,
-    ) -> Vec<String> {
-        let mut lines = self.format_warnings(summary, out, paint);
+    /// Formats the verdict, a line for each finding, and whatever limits the meaning of a pass.
+    pub(super) fn format_summary(&self, summary: &Summary, paint: OutputStyle) -> Vec<String> {
+        let mut lines = self.format_headline(summary.exit, paint);
+        lines.extend(self.format_failing_writes(paint));
+        let mut all = self.list_numbered(summary);
+        all.sort_by_key(|numbered| (numbered.finding.known, numbered.heading.is_warning));
+        lines.extend(all.iter().map(|numbered| numbered.format_line(paint)));
         lines.push(String::new());
         lines.extend(format_pass("first pass", self.coverage.first_pass, true, paint));
+        let untested =
+            self.coverage.operations.iter().filter(|(_, operation)| operation.is_untested);
+        let untested = BTreeSet::from_iter(untested.map(|(name, _)| self.label(name)));
+        if !untested.is_empty() {
+            let note = "no read and no SQL statement shows an effect".to_string();
+            lines.extend(format_notes("untested", &[(note, untested)].into(), paint));
+        }
+        for limit in &self.limits {
+            lines.extend(format_paragraph("untested", &to_single_line(limit), paint));
+        }
+        let mut all = Tally::default();
+        summary.lanes.iter().for_each(|lane| all.merge(&lane.tally));
+        let totals = all.observations();
+        lines.extend(format_unreached(&totals, paint));
+        lines.extend(format_unresolved_names(&totals, paint));
+        for notice in self.notices.iter().filter(|notice| !is_about_writes(notice)) {
+            lines.extend(format_paragraph(notice.severity.name(), &notice.message, paint));
+        }
+        if self.coverage.operations.is_empty() {
+            let hint = "to find races and lost writes, add --api with OpenAPI, .proto, HAR or a \
+                        curl script, or declare `config.operations`; see `squall help guide test`";
+            lines.extend(format_paragraph("hint", hint, paint));
+        }
+        lines
+    }
+
+    /// Formats what only `--verbose` shows.
+    pub(super) fn format_details(&self, summary: &Summary, paint: OutputStyle) -> Vec<String> {
+        let mut lines = Vec::new();
         lines.extend(format_pass(
             "later",
             self.coverage.later_passes,
@@ -160,15 +163,7 @@ impl TestResult {
         }
         lines.extend(format_row("tried", &tried, paint));
         lines.extend(format_screened(self.coverage.screened, paint));
-        let untested =
-            self.coverage.operations.iter().filter(|(_, operation)| operation.is_untested);
-        let untested = BTreeSet::from_iter(untested.map(|(name, _)| self.label(name)));
-        if !untested.is_empty() {
-            let note = "no read and no SQL statement shows an effect".to_string();
-            lines.extend(format_notes("untested", &[(note, untested)].into(), paint));
-        }
-        lines.extend(self.format_dependencies(paint));
-        lines.extend(format_facts(&self.notes, paint));
+        lines.extend(format_facts(&(&self.notes - &self.limits), paint));
         lines.extend(format_notes("excused", &self.label_notes(&self.excused), paint));
         lines.extend(format_notes("failed", &self.label_notes(&self.failed), paint));
         let masked =
@@ -179,22 +174,10 @@ impl TestResult {
             masked.push(format!("{more} more in --json"));
         }
         lines.extend(format_row("masked", &masked, paint));
-        let mut all = Tally::default();
-        summary.lanes.iter().for_each(|lane| all.merge(&lane.tally));
-        let totals = all.observations();
-        lines.extend(format_unreached(&totals, paint));
-        lines.extend(format_unresolved_names(&totals, paint));
-        for notice in self.notices.iter().filter(|notice| !is_about_writes(notice)) {
-            lines.extend(format_paragraph(notice.severity.name(), &notice.message, paint));
-        }
         if self.notices.iter().any(|notice| notice.code.is_some()) {
             lines.extend(format_warning_hint(paint));
         }
-        if self.coverage.operations.is_empty() {
-            let hint = "to find races and lost writes, add --api with OpenAPI, .proto, HAR or a \
-                        curl script, or declare `config.operations`; see `squall help guide test`";
-            lines.extend(format_paragraph("hint", hint, paint));
-        } else if self.has_experiments && summary.groups.iter().any(|own| own.is_new_failure()) {
+        if self.has_experiments && summary.groups.iter().any(|own| own.is_new_failure()) {
             lines.extend(format_paragraph("hint", super::super::pairs::IGNORE_HINT, paint));
         }
         lines

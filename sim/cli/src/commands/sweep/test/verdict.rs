@@ -61,7 +61,7 @@ impl TestResult {
         self.has_experiments && !self.has_only_outages
     }
 
-    fn has_remaining(&self) -> bool {
+    pub(super) fn has_remaining(&self) -> bool {
         let total = self.coverage.total();
         self.has_experiments && (total.done < total.planned || !self.coverage.is_surveyed)
     }
@@ -285,6 +285,12 @@ impl TestResult {
         self.unconfirmed.extend_from_slice(&other.unconfirmed);
         self.lines.extend(other.lines.clone());
         self.notes.extend(other.notes.iter().cloned());
+        self.limits.extend(other.limits.iter().cloned());
+        for heading in &other.headings {
+            if self.headings.iter().all(|known| known.stem != heading.stem) {
+                self.headings.push(heading.clone());
+            }
+        }
         for (field, operations) in &other.failed {
             self.failed.entry(field.clone()).or_default().extend(operations.iter().cloned());
         }

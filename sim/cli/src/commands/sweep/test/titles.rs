@@ -1,0 +1,42 @@
+//! Names the kinds of finding in plain words.
+
+use squall_explore::RunVerdict;
+use squall_explore::sweep::Finding;
+
+/// The title of each reason code that experiments report, and of those of crashes.
+const BY_REASON: [(&str, &str); 22] = [
+    ("no-serial-order", "Wrong result of a race"),
+    ("write-lost", "Lost write"),
+    ("stuck", "Work never finishes"),
+    ("still-fails", "Does not recover"),
+    ("applied-twice", "Applied twice"),
+    ("not-idempotent", "A retry changes the result"),
+    ("wrong-sum", "An amount is lost or created"),
+    ("stale-cache", "Stale cache"),
+    ("replicas-differ", "Members disagree"),
+    ("hang", "A request hangs"),
+    ("panic", "Panic"),
+    ("out-of-memory", "Out of memory"),
+    ("partial-effect", "Half-done request"),
+    ("rejected-effect", "A rejected request has an effect"),
+    ("missing-calls", "A call is never made"),
+    ("slow-recovery", "Slow recovery"),
+    ("stale-read", "Old data is served"),
+    ("unreplicated-write", "A write is lost before it spreads"),
+    ("empty-dependency", "Does not recover from lost data"),
+    ("rows-differ", "Wrong rows after a race"),
+    ("concurrent-error", "Errors under concurrency"),
+    ("sequential-error", "A repeated request fails"),
+];
+const BY_PROPERTY: [(&str, &str); 2] = [("runs", "Crash"), ("serves", "Does not recover")];
+
+pub(super) fn find_title(finding: &Finding) -> &'static str {
+    let (property, reason) = finding.signature.split_once('/').unwrap_or((&finding.signature, ""));
+    let look_up = |table: &[(&str, &'static str)], key| {
+        table.iter().find(|(other, _)| *other == key).map(|(_, title)| *title)
+    };
+    if matches!(finding.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps) {
+        return "No verdict";
+    }
+    look_up(&BY_REASON, reason).or(look_up(&BY_PROPERTY, property)).unwrap_or("Failed check")
+}

@@ -1,0 +1,76 @@
+//! Shows what each link between two services carries before, during and after an outage.
+
+use crate::data::{LinkState, ServiceCall, WorkProfile, WorkReport, shorten};
+use squall_engine::sim::CallRow;
+use std::collections::BTreeSet;
+
+const PHASES: [&str; 3] = ["before", "during", "after"];
+/// How many links a message names.
+const NAMED_LINKS_MAX: usize = 3;
+
+type Link = (String, String);
+
+impl LinkState {
+    pub(super) fn count_connections(&self, link: &Link) -> usize {
+        self.connections.iter().filter(|other| *other == link).count()
+    }
+
+    fn list_calls(&self, (client, server): &Link) -> Vec<&ServiceCall> {
+        self.calls.iter().filter(|call| call.caller == *client && call.server == *server).collect()
+    }
+
+    fn describe(&self, link: &Link) -> String {
+        let connections = match self.count_connections(link) {
+            0 => "no open connection".to_string(),
+            1 => "1 open connection".to_string(),
+            count => format!("{count} open connections"),
+        };
+        let calls = self.list_calls(link);
+        let shapes = Vec::from_iter(calls.iter().filter_map(|call| call.shape.as_deref()));
+        match (calls.is_empty(), shapes.is_empty()) {
+            (true, _) => format!("{connections}; sends no call"),
+            (false, true) => format!("{connections}; sends data"),
+            (false, false) => format!("{connections}; sends {}", shorten(&shapes.join(", "))),
+        }
+    }
+}
+
+/// Returns true if every round without faults uses a link, but the last one after the outage has not.
+fn is_silent(link: &Link, profile: &WorkProfile, [before, _, after]: &[LinkState; 3]) -> bool {
+    let is_usual = before.list_calls(link).iter().any(|call| profile.calls.contains(call));
+    is_usual && after.list_calls(link).is_empty()
+}
+
+/// Returns a row for each link, with a row for each phase below it.
+pub(super) fn list_rows(profile: &WorkProfile, report: &WorkReport) -> Vec<CallRow> {
+    let mut links = Vec::from_iter(&profile.topology.links);
+    let [before, _, after] = &report.links;
+    let has_failed = |link: &Link| {
+        let is_closed = before.count_connections(link) > 0 && after.count_connections(link) == 0;
+        is_silent(link, profile, &report.links) || is_closed && after.list_calls(link).is_empty()
+    };
+    links.sort_by_key(|link| !has_failed(link));
+    let mut rows = Vec::new();
+    for link in links {
+        let mut heading = CallRow::default();
+        (heading.caller, heading.callee) = link.clone();
+        heading.detail.collides = has_failed(link);
+        rows.push(heading);
+        for (phase, state) in PHASES.iter().zip(&report.links) {
+            let mut row = CallRow::default();
+            (row.depth, row.text) = (1, format!("{phase}: {}", state.describe(link)));
+            rows.push(row);
+        }
+    }
+    rows
+}
+
+/// Names the links that no longer carry the calls of new writes.
+pub(super) fn describe_silent(profile: &WorkProfile, report: &WorkReport) -> Option<String> {
+    let silent =
+        profile.topology.links.iter().filter(|link| is_silent(link, profile, &report.links));
+    let names =
+        BTreeSet::from_iter(silent.map(|(client, server)| format!("`{client}` to `{server}`")));
+    let named = Vec::from_iter(names.into_iter().take(NAMED_LINKS_MAX));
+    (!named.is_empty()).then(|| format!("No call goes from {}.", named.join(", or from ")))
+}
