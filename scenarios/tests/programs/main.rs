@@ -229,9 +229,10 @@ fn untraced_trials() -> impl Iterator<Item = Trial> {
 }
 
 fn main() -> ExitCode {
-    if let Some(code) = squall_programs::take_part() {
-        return code;
-    }
+    squall_programs::take_part().unwrap_or_else(run_tests)
+}
+
+fn run_tests() -> ExitCode {
     let traced = trials![
         compose::translated_scenario_runs_with_faults,
         compose::project_runs_its_images_in_the_order_of_its_dependencies,

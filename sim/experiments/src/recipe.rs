@@ -111,7 +111,7 @@ pub enum OutageAction {
 }
 
 impl OutageRecipe {
-    /// Returns `None` unless the plan is that of an outage. Of a single link, the server is cut off.
+    /// Returns `None` unless the plan is that of an outage. A cut link stands for its server.
     pub fn of_plan(plan: &Plan) -> Option<OutageRecipe> {
         let Schedule::Outage(outage) = Experiment::of_plan(plan)?.schedule else { return None };
         let all = outage.disturbance.list_nodes();

@@ -45,7 +45,7 @@ pub fn describe_marks(comparison: &Comparison, rows: &[CallRow]) -> String {
     }
     if rows.iter().any(|row| row.detail.collides) {
         let is_outage = comparison.requests.is_empty();
-        marks.push(if is_outage { "* stops working" } else { "* part of the race" });
+        marks.push(if is_outage { "* silent afterwards" } else { "* part of the race" });
     }
     marks.join(", ")
 }

@@ -1,4 +1,4 @@
-//! Formats the differences of a [`Comparison`] as columns of text, for the command line and the terminal UI.
+//! Formats the differences of a [`Comparison`] as columns of text.
 
 use squall_engine::sim::{Comparison, StepDetail};
 use squall_explore::text::{to_single_line, truncate_end, wrap_words};

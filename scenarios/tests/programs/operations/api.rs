@@ -5,7 +5,7 @@ use std::fs;
 
 const RUN: &str = "run it.toml --seed 1 --api notes.yaml";
 
-pub(super) fn notes(name: &str, operations: &str) -> Project {
+fn notes(name: &str, operations: &str) -> Project {
     let project = Project::new(name, &format!("{}{operations}", include_str!("notes.toml")));
     for (file, text) in
         [("notes.py", include_str!("notes.py")), ("notes.yaml", include_str!("notes.yaml"))]

@@ -17,7 +17,7 @@ pub(super) fn faulty(name: &str, write: &str) -> Project {
 }
 
 pub(crate) fn job_of_a_killed_worker_is_stuck() {
-    let texts = ["workload/stuck", "killed before `PUT /export/3`", "still so 2h later"];
+    let texts = ["workload/stuck", "killed before `PUT /export/3`", "remains 2h later"];
     let project = faulty("stuck", "/numbers");
     project.expect(&format!("{PAIRS} {NO_PAIRS}"), 1, &texts[..1]);
     let failures = fs::read_dir(project.0.join("squall-out/failures")).expect("failures are kept");

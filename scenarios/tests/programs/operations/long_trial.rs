@@ -1,14 +1,30 @@
 //! Tests an API trial that takes minutes. The command runs in this process, with a false clock.
 
 use super::Project;
-use super::api::notes;
 use squall_cli::{Console, run_command};
+use std::fs;
 use std::io::{self, Write};
 use std::sync::Mutex;
 use std::time::Duration;
 
 const BOOT: &str = "api: booting";
 const POSTPONEMENT: &str = "the next test makes its guesses";
+const GUESS: &str = "causes more work: order after hook";
+const SCENARIO: &str = "format = 1
+    scenario = { protocol = 'programs', duration = '2s' }
+    cluster.nodes.shop = 1
+    config.start = 'shared'
+    config.session.headers.Authorization = 'Bearer signed-1'
+    config.programs.shop = { command = ['python3', '-S', 'market.py'], ready.port = 8080 }";
+const DESCRIPTION: &str = "openapi: 3.0.0
+paths:
+  /products: { post: { operationId: add } }
+  /products/{id}/orders: { post: { operationId: order } }
+  /products/{id}/hooks:
+    post:
+      operationId: hook
+      requestBody:
+        content: { application/json: { schema: { properties: { url: { type: string } } } } }";
 
 struct Log<'a>(&'a Mutex<String>);
 
@@ -41,11 +57,12 @@ fn run_trial(project: &Project) -> String {
         environment: &|_| None,
         paint: Default::default(),
     };
-    let [scenario, api, out] = ["it.toml", "notes.yaml", "out"].map(|name| project.0.join(name));
+    let [scenario, api, out] = ["it.toml", "api.yaml", "out"].map(|name| project.0.join(name));
     let arguments = [
         "squall".into(),
         "test".into(),
         scenario.into(),
+        "--verbose".into(),
         "--api".into(),
         api.into(),
         "--out".into(),
@@ -58,8 +75,13 @@ fn run_trial(project: &Project) -> String {
 }
 
 pub(crate) fn guesses_wait_for_the_second_test_and_the_third_needs_no_trial() {
-    let project = notes("long-trial", "");
+    let project = Project::new("long-trial", SCENARIO);
+    for (file, text) in [("market.py", include_str!("market.py")), ("api.yaml", DESCRIPTION)] {
+        fs::write(project.0.join(file), text).expect("cannot write the server");
+    }
     let logs = [(); 3].map(|()| run_trial(&project));
-    let stages = logs.each_ref().map(|log| (log.contains(BOOT), log.contains(POSTPONEMENT)));
-    assert_eq!(stages, [(true, true), (true, false), (false, false)], "{logs:#?}");
+    let stages =
+        logs.each_ref().map(|log| [BOOT, POSTPONEMENT, GUESS].map(|text| log.contains(text)));
+    let expected = [[true, true, false], [true, false, true], [false, false, true]];
+    assert_eq!(stages, expected, "{logs:#?}");
 }

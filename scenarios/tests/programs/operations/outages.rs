@@ -112,7 +112,7 @@ pub(crate) fn worker_that_does_not_subscribe_again_is_stuck_until_it_is_fixed() 
         "has \"pending\" in `/status`",
         "`worker` no longer sends `PUT /orders/*` to `api`",
         "`worker` has reconnected",
-        "still so 20m later",
+        "remains 20m later",
     ];
     let repro = find(&failures, "workload/stuck", &texts);
     let broker = &read_result(&project, "squall-out")["coverage"]["dependencies"]["broker"];
@@ -120,7 +120,7 @@ pub(crate) fn worker_that_does_not_subscribe_again_is_stuck_until_it_is_fixed() 
         json!({ "failed": ["add"], "hung": [], "unsettled": [], "recovered_within": null });
     assert_eq!(*broker, json!({ "callers": ["api", "worker"], "outage": outage }));
     project.expect(&format!("run {repro} --trace outage.trace"), 1, &texts[..1]);
-    let links = [texts[0], "* worker → api", "after: no open connection; sends no call"];
+    let links = [texts[0], "* worker → api", "after: no open connection; sends no request"];
     project.expect("export outage.trace --format markdown", 0, &links);
     project.expect("replay outage.trace --headless --size 80x24", 0, &links);
     project.expect("report squall-out --quick", 0, &[]);
@@ -206,7 +206,7 @@ pub(crate) fn members_must_agree_but_may_be_stale_or_lose_their_memory() {
     assert!(!notes.contains("is not checked"), "{notes}");
     assert!(notes.contains("`api+other` is a cluster: all members show a write in get"), "{notes}");
     let [failures, _] = run_outages(&project("cluster", "no-repair", &[NOTES, OPERATIONS]), "");
-    find(&failures, "workload/replicas-differ", &["status 404", "on other1", "still so 20m later"]);
+    find(&failures, "workload/replicas-differ", &["status 404", "on other1", "remains 20m later"]);
 }
 
 pub(crate) fn leader_may_change_but_some_member_must_accept_writes() {

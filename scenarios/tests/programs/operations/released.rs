@@ -16,7 +16,7 @@ const REPROS: [(&str, &[&str]); 4] = [
     ),
     (
         "held.json",
-        &["has 15 in `/stock`", "after A has ended, the result is 14", "A was held between"],
+        &["has 15 in `/stock`", "after A has ended, the result is 14", "squall delayed A between"],
     ),
     (
         "fault.json",

@@ -207,7 +207,8 @@ pub(crate) fn unconfirmed_violation_is_shown_unless_the_baseline_has_it() {
     let tried = json!({ "version": 1, "scenarios": { "it.toml": { "experiments": experiments } } });
     fs::create_dir(project.0.join("squall-out")).expect("cannot create");
     fs::write(project.0.join("squall-out/tried.json"), tried.to_string()).expect("cannot write");
-    let texts = ["undecided: no failure and 1 unconfirmed violation", "workload/stuck: The export"];
+    let texts =
+        ["undecided: no failure and 1 unconfirmed violation", "[workload/stuck] The export"];
     project.expect(&format!("{TEST} --for 1ns"), 4, &texts);
     let cause = &violation["key"]["cause"];
     let known = json!({ "scenario": "it.toml", "signature": "workload/stuck", "cause": cause });

@@ -19,8 +19,8 @@ pub(crate) fn resolve(catalogue: &Catalogue, argument: &mut String) -> Result<()
     let result = if out.join("summary.json").is_file() { TestResult::read(out)? } else { None };
     let Some(TestResult { headings, .. }) = result else {
         return Err(CliError::Usage(format!(
-            "{argument}: expected a repro, or the number of a finding after `squall test` has ended \
-             in {DEFAULT_OUT_DIR}"
+            "{argument}: expected a repro, or the number of a finding after `squall test` has \
+             ended in {DEFAULT_OUT_DIR}"
         )));
     };
     let Some(heading) = number.checked_sub(1).and_then(|index| headings.get(index)) else {

@@ -63,7 +63,7 @@ plan_keys! {
     /// Set if recovery is judged by tries that are compared with the control. Plans from before
     /// release 0.1.5 lack this key, and keep their rules.
     ComparesRecovery = "compares_recovery",
-    /// Set if the scenario has derived operations, and leaves `checks.recovers_within` at its default.
+    /// Set if the scenario has derived operations, and the default `checks.recovers_within`.
     DefaultRecovery = "default_recovery",
     /// The requests that replace the workload, and are compared with sequential runs.
     Experiment = "experiment",

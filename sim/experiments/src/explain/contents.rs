@@ -64,7 +64,7 @@ impl Contents {
             Some(call) if call.is_http() => {
                 Some(format!("{} {}", call.route(), to_line(&call.body)))
             }
-            _ => None,
+            _ => step.syscall.as_ref().map(|name| format!("file operation {name}")),
         };
         text.map_or_else(|| step.text.clone(), |text| text.trim_end().to_string())
     }

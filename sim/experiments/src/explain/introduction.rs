@@ -96,7 +96,7 @@ impl Judge<'_> {
         senders.next().is_none().then_some(Origin::Sent(*client))
     }
 
-    /// Returns the origins of the actual and of the expected value of a difference from `reference`.
+    /// Returns the origins of the actual and the expected value of a difference from `reference`.
     pub(super) fn find_origins(
         &self,
         trial: &Trial,

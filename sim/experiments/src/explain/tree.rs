@@ -30,6 +30,10 @@ impl Builder<'_> {
         let mut row = CallRow::default();
         row.request = step.client.map(|client| client as usize);
         row.depth = step.depth.into();
+        // While a request waits after a fault, other services reconnect or restart.
+        if self.experiment.has_fault && step.depth == 0 && step.remark.is_none() {
+            row.request = None;
+        }
         row.is_fault = step.is_reached || matches!(step.remark, Some(Remark::Fault | Remark::Hold));
         row.detail.lines.clone_from(&step.lines);
         (row.caller, row.callee) = (step.caller.clone(), step.node.clone());
@@ -76,6 +80,9 @@ impl Builder<'_> {
             }
             if nodes.last().is_some_and(|previous| previous.row == row) {
                 continue;
+            } else if step.remark == Some(Remark::Fault) {
+                // A call that never arrives is first held, which tells the reader nothing.
+                nodes.pop_if(|previous| previous.key.0 == Some(Remark::Hold));
             }
             let (server, shape) = step.signature();
             let shape = shape.or(step.delivery.as_ref().map(|delivery| delivery.shape()));

@@ -32,9 +32,11 @@ impl Delay {
     pub(crate) fn describe_wait(self, limit: Span) -> String {
         match self {
             Delay::Recovered(span) => format!("That ends within another {span}."),
-            Delay::Lasting => format!("That is still so {limit} later."),
+            Delay::Lasting => format!("The problem remains {limit} later."),
             Delay::Cut(span) => {
-                format!("That is still so {span} later; the programs are too busy to wait longer.")
+                format!(
+                    "The problem remains {span} later; the programs are too busy to wait longer."
+                )
             }
             Delay::Deferred => "The service may still recover.".to_string(),
             Delay::Unknown => "A longer wait for a recovery has failed.".to_string(),

@@ -42,7 +42,7 @@ fn kill_before_finishing(job: &[Statement], retry: Option<Span>) -> String {
 fn job_that_never_continues_is_stuck() {
     expect![[r#"
         stuck: read/state, after write
-        because: Request A is `POST /item`. A got status 200. Then `GET /item` has "running" in `/state`. If nothing disturbs A, the result is "done". After the reply, web1 was killed before `UPDATE jobs SET done`. That is still so 2h later.
+        because: Request A is `POST /item`. A got status 200. Then `GET /item` has "running" in `/state`. If nothing disturbs A, the result is "done". After the reply, web1 was killed before `UPDATE jobs SET done`. The problem remains 2h later.
     "#]].assert_eq(&kill_before_finishing(&[CLAIM, FINISH], None));
 }
 
@@ -70,7 +70,7 @@ fn job_that_ends_as_failed_is_a_warning() {
 fn job_that_counts_again_is_applied_twice() {
     expect![[r#"
         applied-twice: read/count, after write
-        because: Request A is `POST /item`. A got status 200. Then `GET /item` has 2 in `/count`. If nothing disturbs A, the result is 1. After the reply, web1 was killed before `UPDATE jobs SET done`. Sending A twice has this result.
+        because: Request A is `POST /item`. A got status 200. Then `GET /item` has 2 in `/count`. If nothing disturbs A, the result is 1. After the reply, web1 was killed before `UPDATE jobs SET done`. Two separate requests would give that result.
     "#]].assert_eq(&kill_before_finishing(&[INCREMENT, FINISH], Some(Span::secs(5))));
 }
 
@@ -104,7 +104,7 @@ fn later_request_must_succeed_again() {
         slow-recovery: write
         because: Request A is `POST /item`. A got status 500, and later `POST /item` gets status 409. web1 lost its connection before `INCREMENT count` arrived. It succeeds in the sequential runs. That ends within another 5m.
         still-fails: write
-        because: Request A is `POST /item`. A got status 500, and later `POST /item` gets status 409. web1 lost its connection before `INCREMENT count` arrived. It succeeds in the sequential runs. That is still so 2h later.
+        because: Request A is `POST /item`. A got status 500, and later `POST /item` gets status 409. web1 lost its connection before `INCREMENT count` arrived. It succeeds in the sequential runs. The problem remains 2h later.
     "#]]
         .assert_eq(&(interrupt_locked_write::<300>() + &interrupt_locked_write::<86_400>()));
 }
@@ -135,7 +135,7 @@ fn burst_warns_of_its_own_errors_and_fails_if_they_last() {
         concurrent-error: write
         because: 32 requests were sent at once, and 22 such as `POST /item` got status 500. No sequential run has this error.
         still-fails: write
-        because: 32 requests were sent at once, and later `POST /item` gets status 500. It succeeds in the sequential runs. That is still so 2h later.
+        because: 32 requests were sent at once, and later `POST /item` gets status 500. It succeeds in the sequential runs. The problem remains 2h later.
     "#]].assert_eq(&verdicts.concat());
 }
 
@@ -163,7 +163,7 @@ fn expiring<const STATUS: u16>() -> Service {
 fn request_must_not_get_a_server_error_after_an_idle_period() {
     expect![[r#"
         still-fails: write
-        because: The service was idle for 2h, and later `POST /item` gets status 502. It succeeds in the sequential runs. That is still so 2h later.
+        because: The service was idle for 2h, and later `POST /item` gets status 502. It succeeds in the sequential runs. The problem remains 2h later.
     "#]].assert_eq(&judge_planned(&expiring::<502>(), "idle_periods"));
     assert_eq!(judge_planned(&expiring::<401>(), "idle_periods"), "passed: not compared\n");
 }

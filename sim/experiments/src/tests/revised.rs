@@ -71,7 +71,7 @@ fn kill_after_setup() -> Value {
 fn data_of_the_setup_must_survive_a_fault() {
     expect![[r#"
         write-lost: item, after write
-        because: Request A is `POST /item`. A got status 200. Then `GET /items/{id}` gets status 404. If nothing disturbs A, the result is status 200. web1 was killed after the reply. That is still so 2h later.
+        because: Request A is `POST /item`. A got status 200. Then `GET /items/{id}` gets status 404. If nothing disturbs A, the result is status 200. web1 was killed after the reply. The problem remains 2h later.
     "#]].assert_eq(&verdict(&forgetful::<201>(), kill_after_setup(), 1));
     assert!(verdict(&forgetful::<201>(), kill_after_setup(), 0).starts_with("write-lost: item\n"));
 }

@@ -40,7 +40,7 @@ fn lost_amount_is_a_violation_unless_it_returns() {
     let verdicts = [show_balances::<86_400>(), show_balances::<38>(), show_balances::<400>()];
     expect![[r#"
         wrong-sum: read/left, after write
-        because: Request A is `POST /item`. A got status 500. Then `GET /item` has 90 in `/left`. Without the request, the result is 100. web1 was killed before `CREDIT`. The effect of A is present in `read/left`; absent in `read/right`. A moves 10 from `read/left` to `read/right`, but an amount of 10 has been lost. That is still so 2h later.
+        because: Request A is `POST /item`. A got status 500. Then `GET /item` has 90 in `/left`. Without the request, the result is 100. web1 was killed before `CREDIT`. The effect of A is present in `read/left`; absent in `read/right`. A moves 10 from `read/left` to `read/right`, but an amount of 10 has been lost. The problem remains 2h later.
         slow-recovery: read/left, after write
         because: Request A is `POST /item`. A got status 500. Then `GET /item` has 90 in `/left`. Without the request, the result is 100. web1 was killed before `CREDIT`. That ends within another 15s.
         slow-recovery: read/left, after write
@@ -121,7 +121,7 @@ fn lost_invalidation_fails_only_with_a_warm_cache() {
         .map(|service| verdict(&service, warm(before_invalidation.clone()), 2));
     expect![[r#"
         stale-cache: read/price, after write
-        because: Request A is `POST /item`. A got status 500. Then `GET /item` has 0 in `/price` (the old value). If nothing disturbs A, the result is 5. web1 was killed before `DEL`. That value is from a cache: the read has the new one if it is not also sent before A. That is still so 2h later.
+        because: Request A is `POST /item`. A got status 500. Then `GET /item` has 0 in `/price` (the old value). If nothing disturbs A, the result is 5. web1 was killed before `DEL`. That value is from a cache: the read has the new one if it is not also sent before A. The problem remains 2h later.
         stale-read: read/price, after write
         because: Request A is `POST /item`. A got status 500. Then `GET /item` has 0 in `/price` (the old value). If nothing disturbs A, the result is 5. web1 was killed before `DEL`. That value is from a cache: the read has the new one if it is not also sent before A. That ends within another 5m.
     "#]].assert_eq(&verdicts.concat());

@@ -68,7 +68,7 @@ fn hold_finds_a_race_that_simultaneous_requests_miss() {
         B: status 200
         A: status 200
         no-serial-order: read/count
-        because: Request A is `POST /item`, and B is `POST /late`. A got status 200 and B got status 200. Then `GET /item` has 1 in `/count`. If B is sent after A has ended, the result is 2. A was held between `SELECT count` and `UPDATE count`.
+        because: Request A is `POST /item`, and B is `POST /late`. A got status 200 and B got status 200. Then `GET /item` has 1 in `/count`. If B is sent after A has ended, the result is 2. squall delayed A between `SELECT count` and `UPDATE count`.
     "#]].assert_eq(&service.transcript(hold(&["write", "late"], 1)));
 }
 
@@ -100,7 +100,7 @@ fn acknowledged_write_that_a_kill_undoes_is_lost() {
         A: to db1: SELECT 1
         A: status 200
         write-lost: read/count
-        because: Request A is `POST /item`. A got status 200. Then `GET /item` has 0 in `/count` (the old value). If nothing disturbs A, the result is 1. web1 was killed after the reply. That is still so 2h later.
+        because: Request A is `POST /item`. A got status 200. Then `GET /item` has 0 in `/count` (the old value). If nothing disturbs A, the result is 1. web1 was killed after the reply. The problem remains 2h later.
     "#]].assert_eq(&service.transcript(kill(after_reply())));
 }
 

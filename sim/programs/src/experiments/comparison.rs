@@ -51,8 +51,8 @@ pub(crate) fn create_task(
     })
 }
 
-/// Names the requests and their fault, or the outage, in the message of a program's own failure. After some outages,
-/// that failure is only a warning.
+/// Names the requests and their fault, or the outage, in the message of a program's own failure.
+/// After some outages, that failure is only a warning.
 fn review_crash(plan: &Plan, trial: Option<&Trial>, outcome: &mut Outcome) {
     let (Ending::Violated(violation), Some(experiment)) =
         (&mut outcome.ending, Experiment::of_plan(plan))

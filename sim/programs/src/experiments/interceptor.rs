@@ -285,7 +285,7 @@ impl Interceptor {
         let client = step.client;
         self.reached = Some(node);
         if self.is_holding() {
-            self.note(client, Remark::Hold, "(that step is held)".to_string());
+            self.note(client, Remark::Hold, "(squall delays that call)".to_string());
         }
     }
 
@@ -473,7 +473,7 @@ impl Interceptor {
     fn release(&mut self) -> VecSet<NodeId> {
         let mut nodes = VecSet::new();
         if self.is_holding() {
-            self.note(self.pending.first().copied(), Remark::Hold, "(the hold ends)".to_string());
+            self.note(self.pending.first().copied(), Remark::Hold, "(the delay ends)".to_string());
             nodes.extend(self.reached);
         } else if self.is_holding_response() {
             self.note(None, Remark::Hold, "(the delayed response is delivered)".to_string());

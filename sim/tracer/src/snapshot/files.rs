@@ -196,8 +196,8 @@ impl Files {
         Ok(copy.fd)
     }
 
-    /// Opens the copy of a mapped file that has been removed. Without root, the tracer can read such
-    /// a file only if a process also has it open.
+    /// Opens the copy of a mapped file that has been removed. Without root, the tracer can read
+    /// such a file only if a process also has it open.
     pub(super) fn open_removed(&mut self, area: &Area, access: OFlags) -> Copied<OwnedFd> {
         let original = self.removed.iter().find(|file| file.key() == area.key);
         let original =

@@ -282,20 +282,8 @@ impl<'a> Shell<'a> {
             })
         };
         if let Some(method) = &declaration.grpc {
-            let mut words = vec![format!(
-                "call {} {} {}",
-                to_identifier(&request.name),
-                to_word(&mark(&url)),
-                to_word(method)
-            )];
-            let headers = self.list_headers(request);
-            for (name, value) in headers.iter().filter(|(name, _)| *name != "Content-Type") {
-                let header = format!("{name}: {}", fill(value, Encoding::Plain));
-                words.push(format!("-H {}", to_word(&header)));
-            }
-            let body = fill(declaration.body.as_deref().unwrap_or("{}"), Encoding::Json);
-            words.push(format!("-d {}", to_word(&body)));
-            return (before, words.join(" \\\n  "));
+            let command = write_call(request, method, &url, &self.list_headers(request), &mut fill);
+            return (before, command);
         }
         let Some(line) = &declaration.http else {
             let body = fill(declaration.body.as_deref().unwrap_or_default(), Encoding::Plain);
@@ -349,6 +337,24 @@ impl<'a> Shell<'a> {
     }
 }
 
+/// Returns the command that calls a method of gRPC. `fill` expands a template.
+fn write_call(
+    request: &RecipeRequest,
+    method: &str,
+    url: &str,
+    headers: &BTreeMap<String, String>,
+    fill: &mut dyn FnMut(&str, Encoding) -> String,
+) -> String {
+    let (name, address) = (to_identifier(&request.name), to_word(&mark(url)));
+    let mut words = vec![format!("call {name} {address} {}", to_word(method))];
+    for (name, value) in headers.iter().filter(|(name, _)| *name != "Content-Type") {
+        words.push(format!("-H {}", to_word(&format!("{name}: {}", fill(value, Encoding::Plain)))));
+    }
+    let body = fill(request.declaration.body.as_deref().unwrap_or("{}"), Encoding::Json);
+    words.push(format!("-d {}", to_word(&body)));
+    words.join(" \\\n  ")
+}
+
 /// Defines the function that the commands call.
 pub(super) const SEND: &str = r#"# Arguments: NAME METHOD URL [OPTION...]. Writes NAME.out.
 send() {
@@ -367,7 +373,8 @@ pub(super) const CALL: &str = r#"# Arguments: NAME HOST:PORT METHOD [OPTION...].
 call() {
   local name=$1 address=${2#*://} method=$3; shift 3
   grpcurl -plaintext -emit-defaults ${PROTO_FLAGS-} "$@" "$address" "$method" |
-    jq 'walk(if type == "object" then . + with_entries(.key |= gsub("(?<c>[A-Z])"; "_" + (.c | ascii_downcase))) else . end)' >"$name.out"
+    jq 'def snake: gsub("(?<c>[A-Z])"; "_" + (.c | ascii_downcase));
+        walk(if type == "object" then . + with_entries(.key |= snake) else . end)' >"$name.out"
   echo "$name: exit code ${PIPESTATUS[0]}"
 }
 "#;

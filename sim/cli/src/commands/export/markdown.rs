@@ -132,9 +132,9 @@ fn format_calls(comparison: &Comparison) -> Vec<String> {
     let (heading, mut note) = if comparison.requests.is_empty() {
         ("## What each link carried", "Each entry is a client and its server.".to_string())
     } else {
-        let note = "The calls are in the order in which they began, and each is indented below the \
-                    one that waits for it. A held call takes effect after its hold, and a statement \
-                    may wait for a lock.";
+        let note = "The calls are in the order in which they began, and each is indented below \
+                    the one that waits for it. A delayed call takes effect after its delay, and a \
+                    statement may wait for a lock.";
         ("## What the requests did", note.to_string())
     };
     let marks = describe_marks(comparison, &rows);
@@ -183,7 +183,7 @@ fn describe_limits(recipe: Option<&Recipe>) -> String {
         text += " Repeat the commands with new data, and look at that table.";
     }
     if recipe.sending == (Sending::Pair { is_held: true }) {
-        text += " The simulation paused one request at the step that is marked as held. \
+        text += " The simulation paused one request at the call that is marked as delayed. \
                  Without that pause the window may be too narrow to hit, so seeing nothing does \
                  not show that the race is gone. A sleep of 200 ms before that step widens the \
                  window.";

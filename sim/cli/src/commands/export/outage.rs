@@ -11,8 +11,11 @@ pub(super) fn write_commands(outage: &OutageRecipe) -> String {
     let sleep = format!("sleep {}", outage.length.as_nanos().div_ceil(1_000_000_000));
     let for_each = |command: &str| {
         format!(
-            "for service in {services}; do\n  for id in $(docker compose ps --quiet \"$service\"); do\n    \
-             docker network {command} \"$network\" \"$id\"\n  done\ndone"
+            "for service in {services}; do\n  \
+               for id in $(docker compose ps --quiet \"$service\"); do\n    \
+                 docker network {command} \"$network\" \"$id\"\n  \
+               done\n\
+             done"
         )
     };
     let commands = match outage.action {
@@ -37,7 +40,8 @@ pub(super) fn write_commands(outage: &OutageRecipe) -> String {
         }
     };
     format!(
-        "docker compose up --detach --wait\n# Send some requests, and see that they work.\n{commands}\n\
+        "docker compose up --detach --wait\n# Send some requests, and see that they work.\n\
+         {commands}\n\
          # Wait a few minutes, and send the requests of the message above.\n"
     )
 }

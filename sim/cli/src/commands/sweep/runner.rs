@@ -20,8 +20,8 @@ use squall_explore::code_coverage::Collector;
 use squall_explore::controls::Controls;
 use squall_explore::sweep::failures::FailureStore;
 use squall_explore::sweep::{
-    CrashPointResult, ExhaustiveOptions, Findings, KnownFailures, OutputDir, Progress,
-    RecoveredSweep, RunSpace, Shard, Strategy, Sweep, SweepParams, SweepStatus, Variant,
+    CrashPointResult, ExhaustiveOptions, Findings, KnownFailures, OutputDir, OutputDirError,
+    Progress, RecoveredSweep, RunSpace, Shard, Strategy, Sweep, SweepParams, SweepStatus, Variant,
     VariantSummary, search_exhaustively, sweep as run_all,
 };
 use std::mem::take;
@@ -252,6 +252,24 @@ fn sweep_params(options: &SweepArgs, settings: &SweepSettings) -> SweepParams {
     }
 }
 
+/// Saves what a sweep that is still running has found.
+fn save_checkpoint(
+    sweep: &Sweep<'_>,
+    progress: &Progress,
+    host: &SweepHost<'_>,
+    summary_builder: &output::SummaryBuilder<'_>,
+) -> Result<(), OutputDirError> {
+    if let Some(observer) = host.observer {
+        observer.save_progress(sweep, host.dir);
+    }
+    if let Some((store, _)) = host.failures {
+        host.dir.record_message(store.save(Default::default()));
+    }
+    let found =
+        FinalGroups { groups: progress.findings.sorted_by_severity(), ..FinalGroups::default() };
+    host.dir.write_summary(&summary_builder.build_summary(progress, found, SweepStatus::Running))
+}
+
 /// Runs all seeds, displaying progress and periodically saving the summary. Writes the code
 /// coverage files. Returns the progress, the results of `--crash-points` and the code coverage.
 fn run_with_progress(
@@ -265,23 +283,8 @@ fn run_with_progress(
     code_coverage::remove_files(host.dir)?;
     let (collector, boots) = (Collector::default(), boots::BootCosts::default());
     let host = &SweepHost { coverage: Some(&collector), boots: Some(&boots), ..*host };
-    let save_summary = |progress: &Progress| {
-        if let Some(observer) = host.observer {
-            observer.save_progress(sweep, host.dir);
-        }
-        if let Some((store, _)) = host.failures {
-            host.dir.record_message(store.save(Default::default()));
-        }
-        let found = FinalGroups {
-            groups: progress.findings.sorted_by_severity(),
-            ..FinalGroups::default()
-        };
-        host.dir.write_summary(&summary_builder.build_summary(
-            progress,
-            found,
-            SweepStatus::Running,
-        ))
-    };
+    let save_summary =
+        |progress: &Progress| save_checkpoint(sweep, progress, host, summary_builder);
     save_summary(&Progress::initial(sweep))?;
     let runs = match search {
         Search::Planned(_) => Some(sweep.space.run_count()).filter(|runs| *runs < u64::MAX),

@@ -133,7 +133,7 @@ pub struct CallRow {
     pub response: String,
     /// Whether the row is a fault or a hold, or the call at which that begins.
     pub is_fault: bool,
-    /// [`CallRow::WITH_FAULT`] or [`CallRow::WITHOUT_FAULT`], if only one of these runs has the row.
+    /// [`CallRow::WITH_FAULT`] or [`CallRow::WITHOUT_FAULT`], if only that run has the row.
     pub only_in: Option<usize>,
     #[serde(flatten)]
     pub detail: StepDetail,

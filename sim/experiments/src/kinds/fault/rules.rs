@@ -239,7 +239,7 @@ pub(super) fn classify(
     if rule == WRITE_LOST && is_kill && !is_declared && new_work::is_replicated(judge)? {
         return Ok(Reason::Warning(Waiver::UnreplicatedWrite));
     } else if rule == APPLIED_TWICE {
-        nearest.add_remark("Sending A twice has this result.");
+        nearest.add_remark("Two separate requests would give that result.");
     } else if rule != NOT_IDEMPOTENT {
         let delay = recovery::wait_for_reads(judge, nearest)?;
         nearest.add_remark(&delay.describe());

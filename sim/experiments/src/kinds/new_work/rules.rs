@@ -34,8 +34,8 @@ impl Harm {
     fn title(self) -> &'static str {
         match self {
             Harm::Fails | Harm::Rejected => "Requests keep failing afterwards",
-            Harm::Diverges => "The members disagree afterwards",
-            Harm::Conflicts => "The members disagree after each has got a write to one resource",
+            Harm::Diverges => "The replicas disagree afterwards",
+            Harm::Conflicts => "The replicas disagree after each has got a write to one resource",
             Harm::Lost => "An acknowledged write is lost",
             Harm::Stuck => "New work is stuck afterwards",
             Harm::Unreplicated => "A write is lost, as asynchronous replication allows",
@@ -160,7 +160,7 @@ impl Case<'_> {
             Difference::new(&symptom.field, evidence.actual.clone(), evidence.expected.clone());
         let difference = Difference { event: evidence.event, ..difference };
         let other_side = if symptom.harm.to_reason() == REPLICAS_DIFFER {
-            "another member"
+            "another replica"
         } else {
             "without the fault"
         };

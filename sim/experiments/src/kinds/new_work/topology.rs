@@ -9,8 +9,8 @@ pub(super) fn find_executable(program: &Program) -> Option<&String> {
     program.entrypoint.iter().flatten().chain(&program.command).next()
 }
 
-/// Returns the executable with its first argument, unless that is an option. Different services often
-/// are subcommands of one executable, or scripts of one interpreter.
+/// Returns the executable with its first argument, unless that is an option. Different services
+/// often are subcommands of one executable, or scripts of one interpreter.
 fn find_role(program: &Program) -> Vec<&String> {
     let words = program.entrypoint.iter().flatten().chain(&program.command);
     words.take(2).take_while(|word| !word.starts_with('-')).collect()

@@ -25,17 +25,21 @@ impl LinkState {
             1 => "1 open connection".to_string(),
             count => format!("{count} open connections"),
         };
+        // The calls within a cluster depend on its leader, and are not recorded.
+        if link.0 == link.1 {
+            return connections;
+        }
         let calls = self.list_calls(link);
         let shapes = Vec::from_iter(calls.iter().filter_map(|call| call.shape.as_deref()));
         match (calls.is_empty(), shapes.is_empty()) {
-            (true, _) => format!("{connections}; sends no call"),
+            (true, _) => format!("{connections}; sends no request"),
             (false, true) => format!("{connections}; sends data"),
             (false, false) => format!("{connections}; sends {}", shorten(&shapes.join(", "))),
         }
     }
 }
 
-/// Returns true if every round without faults uses a link, but the last one after the outage has not.
+/// Returns true if every round without faults uses a link, unlike the last one after the outage.
 fn is_silent(link: &Link, profile: &WorkProfile, [before, _, after]: &[LinkState; 3]) -> bool {
     let is_usual = before.list_calls(link).iter().any(|call| profile.calls.contains(call));
     is_usual && after.list_calls(link).is_empty()
@@ -72,5 +76,5 @@ pub(super) fn describe_silent(profile: &WorkProfile, report: &WorkReport) -> Opt
     let names =
         BTreeSet::from_iter(silent.map(|(client, server)| format!("`{client}` to `{server}`")));
     let named = Vec::from_iter(names.into_iter().take(NAMED_LINKS_MAX));
-    (!named.is_empty()).then(|| format!("No call goes from {}.", named.join(", or from ")))
+    (!named.is_empty()).then(|| format!("No request goes from {}.", named.join(", or from ")))
 }

@@ -69,7 +69,7 @@ impl Kind for Hold {
 
     fn describe(&self, experiment: &Experiment, trial: &Trial) -> Option<String> {
         Some(format!(
-            "{} was held {}.",
+            "squall delayed {} {}.",
             letter(experiment.requests[0].client),
             describe_place(trial)?
         ))

@@ -37,7 +37,7 @@ fn draw_items(
 
 fn describe_hidden([above, below]: [usize; 2]) -> String {
     let parts = [(above, "above"), (below, "below")].into_iter().filter(|(count, _)| *count > 0);
-    parts.map(|(count, side)| format!("  {count} {side}")).collect()
+    parts.map(|(count, side)| format!("  {count} more {side}")).collect()
 }
 
 pub(super) fn draw_experiment(

@@ -21,11 +21,14 @@ pub(super) struct Numbered<'a> {
 impl Heading {
     /// Returns the heading of a finding about which only its summary is known.
     pub(super) fn new(finding: &Finding, is_warning: bool) -> Heading {
+        let is_undecided =
+            matches!(finding.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps);
+        let title = if is_undecided { "No verdict" } else { find_title(&finding.signature) };
         Heading {
             stem: finding.stem.clone(),
             signature: finding.signature.clone(),
             is_warning,
-            title: find_title(finding).to_string(),
+            title: title.to_string(),
             caption: finding.cause.clone().unwrap_or_default(),
         }
     }
@@ -119,6 +122,20 @@ impl TestResult {
                 None => self.headings.push(new.clone()),
             }
         }
+    }
+
+    /// Formats the violations that may still recover. They have neither a number nor a repro.
+    pub(super) fn format_unconfirmed(&self, paint: OutputStyle) -> Vec<String> {
+        let mut lines = Vec::new();
+        for Finding { signature, sentence, .. } in self.list_unconfirmed() {
+            let name = paint.warning(&format!("unconfirmed: {}", find_title(signature)));
+            lines.extend([
+                String::new(),
+                format!("{name} {}", paint.dim(&format!("[{signature}]"))),
+            ]);
+            lines.extend(paint.wrap_finding(sentence, 2));
+        }
+        lines
     }
 
     /// Returns the findings in the order of their numbers.

@@ -3,7 +3,7 @@
 use crate::commands::sweep::pairs::{format_facts, format_notes, format_screened};
 use crate::host::console::OutputStyle;
 use crate::host::exit::Exit;
-use crate::ops::test_result::{Notice, TestResult, describe_impact};
+use crate::ops::test_result::{Notice, Severity, TestResult, describe_impact};
 use crate::output::formatting::{format_count, format_number, to_single_line};
 use crate::output::observations::{format_unreached, format_unresolved_names};
 use crate::output::table::{format_paragraph, format_row};
@@ -130,7 +130,16 @@ impl TestResult {
         let totals = all.observations();
         lines.extend(format_unreached(&totals, paint));
         lines.extend(format_unresolved_names(&totals, paint));
-        for notice in self.notices.iter().filter(|notice| !is_about_writes(notice)) {
+        // The first notices have the whole messages of the unconfirmed violations.
+        let unconfirmed = self.list_unconfirmed().count();
+        if unconfirmed > 0 {
+            let advice = "the next test first waits to see whether the unconfirmed violations end; \
+                          raise --for if that is too short";
+            lines.extend(format_paragraph(Severity::Undecided.name(), advice, paint));
+        }
+        for notice in
+            self.notices.iter().skip(unconfirmed).filter(|notice| !is_about_writes(notice))
+        {
             lines.extend(format_paragraph(notice.severity.name(), &notice.message, paint));
         }
         if self.coverage.operations.is_empty() {

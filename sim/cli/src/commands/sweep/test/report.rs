@@ -53,6 +53,7 @@ impl Report for TestResult {
                 lines.extend(numbered.format_whole(&all[..index], &self.lines, options.out, paint));
             }
         }
+        lines.extend(self.format_unconfirmed(paint));
         let mut details = self.format_dependencies(paint);
         if self.is_verbose {
             details.extend(self.format_details(summary, paint));

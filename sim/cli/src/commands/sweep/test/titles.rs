@@ -1,19 +1,16 @@
 //! Names the kinds of finding in plain words.
 
-use squall_explore::RunVerdict;
-use squall_explore::sweep::Finding;
-
 /// The title of each reason code that experiments report, and of those of crashes.
 const BY_REASON: [(&str, &str); 22] = [
     ("no-serial-order", "Wrong result of a race"),
-    ("write-lost", "Lost write"),
+    ("write-lost", "Lost write or message"),
     ("stuck", "Work never finishes"),
     ("still-fails", "Does not recover"),
     ("applied-twice", "Applied twice"),
     ("not-idempotent", "A retry changes the result"),
     ("wrong-sum", "An amount is lost or created"),
     ("stale-cache", "Stale cache"),
-    ("replicas-differ", "Members disagree"),
+    ("replicas-differ", "Replicas disagree"),
     ("hang", "A request hangs"),
     ("panic", "Panic"),
     ("out-of-memory", "Out of memory"),
@@ -30,13 +27,10 @@ const BY_REASON: [(&str, &str); 22] = [
 ];
 const BY_PROPERTY: [(&str, &str); 2] = [("runs", "Crash"), ("serves", "Does not recover")];
 
-pub(super) fn find_title(finding: &Finding) -> &'static str {
-    let (property, reason) = finding.signature.split_once('/').unwrap_or((&finding.signature, ""));
+pub(super) fn find_title(signature: &str) -> &'static str {
+    let (property, reason) = signature.split_once('/').unwrap_or((signature, ""));
     let look_up = |table: &[(&str, &'static str)], key| {
         table.iter().find(|(other, _)| *other == key).map(|(_, title)| *title)
     };
-    if matches!(finding.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps) {
-        return "No verdict";
-    }
     look_up(&BY_REASON, reason).or(look_up(&BY_PROPERTY, property)).unwrap_or("Failed check")
 }

@@ -42,7 +42,7 @@ fn describe_unconfirmed(Finding { signature, sentence, .. }: &Finding) -> Notice
 }
 
 impl TestResult {
-    fn list_unconfirmed(&self) -> impl Iterator<Item = &Finding> {
+    pub(super) fn list_unconfirmed(&self) -> impl Iterator<Item = &Finding> {
         self.unconfirmed.iter().filter(|violation| !violation.known)
     }
 
