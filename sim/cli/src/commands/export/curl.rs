@@ -391,6 +391,53 @@ pub(super) fn print_field(read: &RecipeRequest, pointer: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
+    use squall_config::programs::Config;
+    use squall_experiments::recipe::{Sending, Symptom};
+
+    #[test]
+    fn grpc_call_gets_its_headers_and_the_result_of_an_earlier_one() {
+        let to_request = |name: &str, declaration: Value| RecipeRequest {
+            name: name.to_string(),
+            operation: name.to_string(),
+            declaration: serde_json::from_value(declaration).unwrap(),
+            args: BTreeMap::new(),
+            is_optional: false,
+        };
+        let place = to_request("place", json!({ "grpc": "shop.Orders/PlaceOrder" }));
+        let declaration = json!({
+            "grpc": "shop.Catalog/GetProduct", "body": r#"{"id": "{id}"}"#, "headers": { "key": "a b" },
+        });
+        let mut get = to_request("get", declaration);
+        let source = Source::Result { request: "place".into(), pointer: "/product_id".into() };
+        get.args.insert("id".to_string(), source);
+        let mut config = Config::default();
+        let requests = vec![place, get];
+        config.operations.extend(
+            requests.iter().map(|request| (request.name.clone(), request.declaration.clone())),
+        );
+        let recipe = Recipe {
+            config,
+            sending: Sending::InTurn,
+            symptom: Symptom::Statuses,
+            login: Vec::new(),
+            setup: Vec::new(),
+            requests,
+            reads: Vec::new(),
+            later: Vec::new(),
+            wait: Default::default(),
+            uses_replicas: false,
+        };
+        let expected = r#"call place "${URL}" shop.Orders/PlaceOrder \
+  -d '{}'
+place_product_id=$(jq -r .product_id place.out)
+call get "${URL}" shop.Catalog/GetProduct \
+  -H 'key: a b' \
+  -d '{"id": "'"$place_product_id"'"}'
+"#;
+        let credentials = Credentials::default();
+        assert_eq!(Shell::new(&recipe, &credentials).write_in_turn(&recipe.requests), expected);
+    }
 
     #[test]
     fn only_marked_variables_are_expanded() {

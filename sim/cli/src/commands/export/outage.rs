@@ -45,3 +45,17 @@ pub(super) fn write_commands(outage: &OutageRecipe) -> String {
          # Wait a few minutes, and send the requests of the message above.\n"
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use squall_engine::units::Span;
+
+    #[test]
+    fn names_of_services_stay_single_words() {
+        let kinds = vec!["db".to_string(), "a;b".to_string()];
+        let outage = OutageRecipe { action: OutageAction::Kill, kinds, length: Span::secs(150) };
+        let expected = "docker compose kill db 'a;b'\nsleep 150\ndocker compose start db 'a;b'\n";
+        assert!(write_commands(&outage).contains(expected), "{}", write_commands(&outage));
+    }
+}
