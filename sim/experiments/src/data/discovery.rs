@@ -38,6 +38,9 @@ pub(crate) struct Survey {
     pub(crate) has_go_server: bool,
     /// Whether the request's faults need warm caches. Only [`super::Schedule::Warming`] sets this.
     pub(crate) has_cache: bool,
+    /// The reads that keep their old value without any fault, once they are warm.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) always_stale: BTreeSet<String>,
     /// See [`crate::Experiment::settling_time`].
     pub(crate) settling_time: Option<Span>,
 }

@@ -171,3 +171,13 @@ fn read_that_is_stale_without_a_fault_warns_with_its_time() {
         because: Request A is `POST /item`. A read is stale without any fault. A got status 200, but then `GET /item` has 0 in `/price`, where it should have 5. That value is from a cache: the read has the new one if it is not also sent before A. That ends within another 2m.
     "#]].assert_eq(&verdict);
 }
+
+#[test]
+fn read_at_the_end_of_a_setup_does_not_hide_that_it_is_stale() {
+    let mut service = cached::<100>(&[UPDATE]);
+    service.config["operations"]["write"]["setup"] = json!(["read"]);
+    let tried = run_all(&service);
+    let survey = tried.iter().find(|experiment| !experiment.warming.is_empty()).unwrap();
+    let verdict = format_verdict(&service.judge(&survey.to_plan(&service.plan())));
+    assert!(verdict.contains("stale without any fault"), "{verdict}");
+}

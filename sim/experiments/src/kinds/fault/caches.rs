@@ -16,6 +16,7 @@ use crate::run::script::Script;
 use crate::run::system::Watch;
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::PlanError;
+use std::collections::BTreeSet;
 
 const STALE_CACHE: Reason = Reason::Violation("stale-cache");
 const STALE_READ: Reason = Reason::Warning(Waiver::StaleRead);
@@ -30,31 +31,30 @@ fn list_unchanged(masks: &Masks, trial: &Trial, state: &State, fresh: &State) ->
     differences
 }
 
-/// Makes an experiment send the reads that its request changes first. Such a read at the end of the
-/// setup moves there, so that a run without warming has cold caches.
+/// Makes an experiment send the reads that its request changes first. The reads at the end of the
+/// setup move there, so that a run without warming has cold caches.
 pub(super) fn add_warming(planning: &Planning, cold: &Survey, experiment: &mut Experiment) {
     let config = &planning.config;
-    let reads = planning.observers.iter().filter(|read| !is_write(config, read));
-    experiment.warming = reads.filter(|read| cold.changed.contains(*read)).cloned().collect();
-    let is_moved =
-        |name: &mut String| experiment.warming.contains(name) && !is_source(config, name);
-    while experiment.setup.pop_if(is_moved).is_some() {}
+    let reads = Vec::from_iter(planning.observers.iter().filter(|read| !is_write(config, read)));
+    let mut warmed = cold.changed.clone();
+    let is_moved = |name: &mut String| reads.contains(&&*name) && !is_source(config, name);
+    while let Some(read) = experiment.setup.pop_if(is_moved) {
+        warmed.insert(read);
+    }
+    experiment.warming = reads.into_iter().filter(|read| warmed.contains(*read)).cloned().collect();
 }
 
-/// Returns the survey of a request with warm caches, if it changes any read.
+/// Returns the survey of a request with warm caches, if it has any read to warm.
 pub(super) fn plan_survey(
     planning: &Planning,
     request: &Request,
     cold: &Survey,
 ) -> Option<Experiment> {
-    let changed = planning.observers.iter().filter(|read| cold.changed.contains(*read));
-    let mut survey = planning.new_experiment(
-        vec![request.alone()],
-        Schedule::Warming,
-        changed.cloned().collect(),
-    );
+    let mut survey = planning.new_experiment(vec![request.alone()], Schedule::Warming, Vec::new());
     add_warming(planning, cold, &mut survey);
-    (!survey.warming.is_empty()).then_some(survey)
+    let is_read = |read: &&String| cold.changed.contains(*read) || survey.warming.contains(read);
+    let reads = planning.observers.iter().filter(is_read).cloned().collect();
+    (!survey.warming.is_empty()).then_some(Experiment { reads, ..survey })
 }
 
 pub(crate) struct WarmSurvey;
@@ -102,9 +102,18 @@ impl Standalone for WarmSurvey {
     ) -> Result<(), PlanError> {
         let reply = &trial.replies[&0];
         let found = if reply.is_success() { find_always_stale(judge, trial)? } else { None };
-        // A kill that empties a cache would make a read differ from references that are stale.
-        let has_cache = trial.has_cache && reply.is_success() && found.is_none();
-        let survey = Survey { class: reply.class, has_cache, ..Survey::of_steps(&trial.steps) };
+        let differences = found.iter().flat_map(|nearest| &nearest.differences);
+        let always_stale =
+            BTreeSet::from_iter(differences.map(|difference| difference.operation().to_string()));
+        let has_fresh_read =
+            judge.experiment.warming.iter().any(|read| !always_stale.contains(read));
+        let has_cache = trial.has_cache && reply.is_success() && has_fresh_read;
+        let survey = Survey {
+            class: reply.class,
+            has_cache,
+            always_stale,
+            ..Survey::of_steps(&trial.steps)
+        };
         verdict.result.discovery = Some(Discovery::Survey(survey));
         let Some(Nearest { differences: stale, reference: fresh, .. }) = found else {
             return Ok(());

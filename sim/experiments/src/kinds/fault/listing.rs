@@ -221,8 +221,10 @@ fn plan_surveyed(
             planning.list_reads(&[surveyed])
         };
         let mut experiment = planning.new_comparison(requests, Schedule::Survey, reads);
-        if warm.is_some() {
+        if let Some(warm) = warm {
             caches::add_warming(planning, surveyed.survey, &mut experiment);
+            // A kill that empties a cache would make a read differ from references that are stale.
+            experiment.warming.retain(|read| !warm.always_stale.contains(read));
         }
         // A write of the setup can show which nodes form a cluster, which a deletion cannot.
         let operations = experiment.setup.iter().chain([&request.operation]).cloned().collect();
