@@ -4,6 +4,7 @@ use super::Project;
 use squall_cli::{Console, run_command};
 use std::fs;
 use std::io::{self, Write};
+use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -40,7 +41,7 @@ impl Write for Log<'_> {
 }
 
 /// Runs a test whose boot takes four minutes, up to its first experiment. Returns its stderr.
-fn run_trial(project: &Project) -> String {
+fn run_trial(project: &Project, out: &Path) -> String {
     let log = Mutex::new(String::new());
     let has_printed = |text| log.lock().expect("no thread has panicked").contains(text);
     let mut console = Console {
@@ -57,7 +58,7 @@ fn run_trial(project: &Project) -> String {
         environment: &|_| None,
         paint: Default::default(),
     };
-    let [scenario, api, out] = ["it.toml", "api.yaml", "out"].map(|name| project.0.join(name));
+    let [scenario, api] = ["it.toml", "api.yaml"].map(|name| project.0.join(name));
     let arguments = [
         "squall".into(),
         "test".into(),
@@ -79,7 +80,9 @@ pub(crate) fn guesses_wait_for_the_second_test_and_the_third_needs_no_trial() {
     for (file, text) in [("market.py", include_str!("market.py")), ("api.yaml", DESCRIPTION)] {
         fs::write(project.0.join(file), text).expect("cannot write the server");
     }
-    let logs = [(); 3].map(|()| run_trial(&project));
+    // Python lists its script's directory, where a new entry would count as another build.
+    let results = Project::new("long-trial-results", "");
+    let logs = [(); 3].map(|()| run_trial(&project, &results.0.join("out")));
     let stages =
         logs.each_ref().map(|log| [BOOT, POSTPONEMENT, GUESS].map(|text| log.contains(text)));
     let expected = [[true, true, false], [true, false, true], [false, false, true]];
