@@ -31,9 +31,10 @@ pub(crate) use new_work::{
     RoundResult, ServiceCall, Symptom, Symptoms, WorkReport,
 };
 pub use new_work::{Link, WorkProfile};
+#[cfg(feature = "api")]
+pub(crate) use operations::is_read_value;
 pub(crate) use operations::{
-    CHOICES_MAX, count_choices, has_key, is_ignored_pair, is_read_value, is_source, list_targets,
-    list_usable,
+    CHOICES_MAX, count_choices, has_key, is_ignored_pair, is_source, list_targets, list_usable,
 };
 pub use operations::{is_read, is_write};
 pub use outage::{Dependency, Impact};

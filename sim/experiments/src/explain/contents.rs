@@ -2,8 +2,29 @@
 
 use crate::data::traffic::{Call, Payload, Response, Status};
 use crate::data::{Step, shorten};
+#[cfg(feature = "api")]
 use squall_config::api::Protos;
 use squall_config::programs::Config;
+
+/// Decodes nothing. The command line of a Rust protocol runs no programs and reads no descriptors.
+#[cfg(not(feature = "api"))]
+#[derive(Default)]
+struct Protos;
+
+#[cfg(not(feature = "api"))]
+impl Protos {
+    fn load(_entries: &[String], _directory: &std::path::Path) -> Result<Protos, String> {
+        Ok(Protos)
+    }
+
+    fn decode_request(&self, _method: &str, _message: &[u8]) -> Option<serde_json::Value> {
+        None
+    }
+
+    fn decode_response(&self, _method: &str, _message: &[u8]) -> Option<serde_json::Value> {
+        None
+    }
+}
 
 pub(super) struct Contents {
     protos: Protos,
