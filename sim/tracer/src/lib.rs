@@ -74,6 +74,8 @@ mod syscall;
 pub use client::Reuse;
 pub use client::{Tracer, TracerHandle};
 pub use error::Error;
+#[doc(hidden)]
+pub use net::embedded;
 #[cfg(can_trace)]
 pub use syscall::table::refused_syscalls;
 

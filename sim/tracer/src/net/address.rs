@@ -122,7 +122,7 @@ impl Stack {
     }
 
     pub(super) fn bound_to(&self, protocol: Protocol, port: u16) -> impl Iterator<Item = SocketId> {
-        let range = (protocol, port, SocketId(0))..=(protocol, port, SocketId(u64::MAX));
+        let range = (protocol, port, SocketId::MIN)..=(protocol, port, SocketId::MAX);
         self.ports.range(range).map(|&(_, _, id)| id)
     }
 

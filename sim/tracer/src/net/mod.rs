@@ -7,6 +7,8 @@
 mod address;
 mod client;
 mod dns;
+#[doc(hidden)]
+pub mod embedded;
 mod errno;
 pub(crate) mod faults;
 mod middlebox;
@@ -18,6 +20,7 @@ mod sender;
 pub(crate) mod sidecars;
 mod sink;
 mod socket;
+mod sockets;
 mod stack;
 mod tap;
 mod tcp;
@@ -35,7 +38,8 @@ pub(crate) use errno::NetError;
 pub(crate) use packet::IpHeader;
 pub use packet::{Datagram, Packet, Segment, SegmentKind, TcpSettings};
 pub use sink::HTTP_SINK;
-pub(crate) use socket::{BUFFER_MAX, ERR, Options, Protocol, RDHUP, SocketId};
+pub(crate) use socket::{BUFFER_MAX, ERR, Options, Protocol, RDHUP};
+pub(crate) use sockets::SocketId;
 pub(crate) use stack::{Stack, Status};
 pub use tap::{TapEnd, TapEvent};
 pub(crate) use tcp_deferral::round_accept_delay;

@@ -63,7 +63,7 @@ impl Stack {
 
     fn rows(&self, protocol: Protocol, v6: bool, inode: &dyn Fn(SocketId) -> u64) -> Vec<Row> {
         let mut rows = Vec::new();
-        for (&id, socket) in &self.sockets.all {
+        for (id, socket) in self.sockets.iter() {
             let active = match protocol {
                 Protocol::Tcp => socket.state != State::Closed,
                 Protocol::Udp => self.has_port(id),

@@ -4,7 +4,7 @@ use super::packet::{ConnectionId, Datagram, Segment, SegmentKind};
 use super::receiver::Receiver;
 use super::sender::Sender;
 use super::tcp_deferral::Deferral;
-use super::{Device, NetError, SECOND};
+use super::{Device, NetError, SECOND, SocketId};
 use crate::ipc::ClientId;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -23,10 +23,6 @@ pub(super) const UNBOUND: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED
 pub(crate) const BUFFER_MAX: usize = 212_992;
 /// The largest requested buffer size that still fits into an `int` after it is doubled.
 const FORCED_BUFFER_MAX: usize = i32::MAX as usize / 2;
-
-/// Identifies a socket within one network stack. Ids are not reused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SocketId(pub(super) u64);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Protocol {

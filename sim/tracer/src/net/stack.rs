@@ -8,6 +8,7 @@ use super::middlebox::Middlebox;
 use super::outbox::Outbox;
 use super::sidecars::NetworkGroup;
 use super::socket::{Owner, Socket, State};
+use super::sockets::Sockets;
 use super::tap::Tap;
 use super::tcp_output::DelayedAcks;
 use super::tcp_timer::TimeWaits;
@@ -17,39 +18,9 @@ use crate::random::Random;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::take;
 use std::net::{Ipv4Addr, SocketAddrV4};
-use std::ops::{Index, IndexMut};
 
 /// The local and the remote address of a connection.
 pub(super) type Tuple = (SocketAddrV4, SocketAddrV4);
-
-/// All sockets of a network stack, by id. Indexing with the id of a freed socket panics.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Sockets {
-    pub(super) all: BTreeMap<SocketId, Box<Socket>>,
-    created: u64,
-}
-
-impl Sockets {
-    pub(super) fn insert(&mut self, socket: Socket) -> SocketId {
-        self.created += 1;
-        self.all.insert(SocketId(self.created), Box::new(socket));
-        SocketId(self.created)
-    }
-}
-
-impl Index<SocketId> for Sockets {
-    type Output = Socket;
-
-    fn index(&self, id: SocketId) -> &Socket {
-        self.all.get(&id).expect("a socket is not used after it is freed")
-    }
-}
-
-impl IndexMut<SocketId> for Sockets {
-    fn index_mut(&mut self, id: SocketId) -> &mut Socket {
-        self.all.get_mut(&id).expect("a socket is not used after it is freed")
-    }
-}
 
 /// A snapshot of a socket, for `getsockname`, `getsockopt` and `ioctl`. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug)]
@@ -325,7 +296,7 @@ impl Stack {
     }
 
     pub(crate) fn has_program_sockets(&self) -> bool {
-        self.sockets.all.values().any(|socket| socket.owner == Owner::Program)
+        self.sockets.iter().any(|(_, socket)| socket.owner == Owner::Program)
     }
 
     pub(crate) fn open(&mut self, protocol: Protocol, ipv6: bool) -> SocketId {
@@ -342,7 +313,7 @@ impl Stack {
 
     /// Returns true if a socket has been closed, but its data or FIN is still unacknowledged.
     pub(crate) fn is_flushing(&self, id: SocketId) -> bool {
-        let socket = self.sockets.all.get(&id);
+        let socket = self.sockets.get(id);
         socket.is_some_and(|it| matches!(it.owner, Owner::Orphan { .. }) && it.sender.is_busy())
     }
 

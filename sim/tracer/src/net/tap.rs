@@ -81,12 +81,12 @@ impl Tap {
                 return self.end(id, TapEnd::Overflow);
             }
         }
-        self.events.push((id.0, event));
+        self.events.push((id.number, event));
     }
 
     pub(super) fn end(&mut self, id: SocketId, end: TapEnd) {
         if self.sockets.remove(&id) {
-            self.events.push((id.0, TapEvent::Ended(end)));
+            self.events.push((id.number, TapEvent::Ended(end)));
         }
     }
 

@@ -142,8 +142,8 @@ impl Stack {
     fn stop_listening(&mut self, id: SocketId) {
         self.sockets[id].state = State::Closed;
         self.sockets[id].accept_queue.clear();
-        let children = self.sockets.all.iter().filter(|(_, s)| s.owner == Owner::Listener(id));
-        for child in children.map(|(&child, _)| child).collect::<Vec<_>>() {
+        let children = self.sockets.iter().filter(|(_, s)| s.owner == Owner::Listener(id));
+        for child in children.map(|(child, _)| child).collect::<Vec<_>>() {
             self.sockets[child].options.reset_on_close = true;
             self.orphan(child);
         }
@@ -273,9 +273,9 @@ impl Stack {
             }
             State::Listen => {
                 self.stop_listening(id);
-                self.sockets.all.remove(&id);
+                self.sockets.remove(id);
             }
-            State::Closed => drop(self.sockets.all.remove(&id)),
+            State::Closed => self.sockets.remove(id),
             _ => self.abort(id, NetError::Reset),
         }
     }
@@ -312,7 +312,7 @@ impl Stack {
         self.track_connection(id);
         self.notify(id, STATE_CHANGE);
         if was_half_open || matches!(owner, Owner::Orphan { .. }) {
-            self.sockets.all.remove(&id);
+            self.sockets.remove(id);
         } else {
             self.drain_simulated_socket(id);
         }

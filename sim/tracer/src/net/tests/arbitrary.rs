@@ -68,7 +68,7 @@ fn no_sequence_of_calls_panics_or_leaks() {
         on_server.into_iter().for_each(|id| link.server.close(id));
         link.run(2000 * SECOND);
         for stack in [&link.client, &link.server] {
-            assert!(stack.sockets.all.is_empty(), "seed {seed}: {:?}", stack.sockets);
+            assert!(stack.sockets.iter().next().is_none(), "seed {seed}: {:?}", stack.sockets);
             assert!(stack.ports.is_empty() && stack.tuples.is_empty(), "seed {seed}");
             assert_eq!(stack.next_deadline(), None, "seed {seed}");
         }

@@ -146,7 +146,7 @@ fn a_client_sees_refusal_data_and_close() {
     assert_eq!(read(&mut stack, server, 9), Ok(Vec::new()));
     let events = [ClientEvent::Connected, ClientEvent::Data(vec![5; 3 << 20]), ClientEvent::Closed];
     assert!(stack.take_client_events() == events.map(|event| (id, event)));
-    assert_eq!(stack.sockets.all.len(), 2);
+    assert_eq!(stack.sockets.iter().len(), 2);
 }
 
 #[test]

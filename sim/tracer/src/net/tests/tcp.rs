@@ -72,7 +72,10 @@ fn exchange_over_bad_link(seed: u64) -> Link {
 fn streams_survive_loss_reordering_and_duplication() {
     for seed in 0..60 {
         let link = exchange_over_bad_link(seed);
-        assert!(link.client.sockets.all.is_empty() && link.server.sockets.all.is_empty());
+        assert!(
+            link.client.sockets.iter().next().is_none()
+                && link.server.sockets.iter().next().is_none()
+        );
         for (_, message) in &link.log {
             assert!(message.iter().map(|packet| packet.payload().len()).sum::<usize>() <= 65536);
         }
@@ -230,7 +233,7 @@ fn an_orphan_finishes_sending_and_is_freed() {
     assert_eq!(link.server.readiness(server), IN | OUT | RDHUP);
     assert_eq!(read(&mut link.server, server, usize::MAX).unwrap(), [7; 200_000]);
     link.run(60 * SECOND);
-    assert!(link.client.sockets.all.is_empty());
+    assert!(link.client.sockets.iter().next().is_none());
 }
 
 #[test]
