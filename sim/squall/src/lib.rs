@@ -63,6 +63,8 @@ mod scenario_macro;
 mod tasks;
 
 pub use by_debug::ByDebug;
+#[doc(hidden)]
+pub use check::check_subject;
 pub use check::{Check, ExhaustiveCheck, check};
 pub use programs::{Programs, programs};
 pub use schemars;

@@ -10,9 +10,26 @@ use super::{fault_points::FaultPoints, node::Session};
 use crate::base::ids::{LocalTime, NodeId, WallTime};
 use crate::base::units::{Span, SpanRange};
 use crate::config::scenario::{roster::Roster, tables::Limits};
-use crate::env::{clock::Clock, clock::WALL_EPOCH, send_buffers::SendBuffers};
+use crate::env::{clock::Clock, clock::WALL_EPOCH, disk::DiskAccess, send_buffers::SendBuffers};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::{cell::Cell, cell::RefCell, rc::Rc};
+
+fn create_env(roster: &Roster, id: NodeId, seed: u64, chances: &'static [&'static str]) -> NodeEnv {
+    let mut decider = SeededDecider::from_seed(seed);
+    let points = Rc::new(FaultPoints::new(chances, &mut decider));
+    let shared = (&Rc::new(Membership::new(roster)), &points);
+    let hardware = (&Default::default(), &Default::default());
+    let mut env = NodeEnv::new(id, 0, shared, hardware, &mut decider);
+    (env.sync, env.is_embedded) = (SpanRange::exactly(Span::ZERO), true);
+    env
+}
+
+/// Calls `access` with an empty disk, which is then discarded.
+pub fn with_scratch_disk<R>(roster: &Roster, access: impl FnOnce(DiskAccess<'_>) -> R) -> R {
+    let mut env = create_env(roster, NodeId::node(0), 0, &[]);
+    env.effects_left = u32::MAX;
+    access(DiskAccess::new(&mut env, &mut StagedEffects::<(), ()>::new()))
+}
 
 /// A node with its files in memory.
 pub struct EmbeddedNode<P: Protocol> {
@@ -24,12 +41,7 @@ pub struct EmbeddedNode<P: Protocol> {
 impl<P: Protocol> EmbeddedNode<P> {
     /// Creates a node whose files result from `changes`. Returns `None` if those are malformed.
     pub fn new(roster: &Roster, id: NodeId, seed: u64, changes: &[u8]) -> Option<Self> {
-        let mut decider = SeededDecider::from_seed(seed);
-        let points = Rc::new(FaultPoints::new(P::CHANCES, &mut decider));
-        let shared = (&Rc::new(Membership::new(roster)), &points);
-        let hardware = (&Default::default(), &Default::default());
-        let mut env = NodeEnv::new(id, 0, shared, hardware, &mut decider);
-        (env.sync, env.is_embedded) = (SpanRange::exactly(Span::ZERO), true);
+        let mut env = create_env(roster, id, seed, P::CHANCES);
         env.disk.import(changes)?;
         Some(EmbeddedNode { host: NativeHost::default(), env, staged: StagedEffects::new() })
     }

@@ -36,6 +36,8 @@ pub struct Processes<P: Protocol> {
     pub(crate) probes: Option<RecoveryProbes<P>>,
     pub(crate) message_class: fn(&MessageOf<P>) -> EventClass,
     pub(crate) timer_topic: fn(&TimerOf<P>) -> Topic,
+    /// Whether the nodes are real programs, and not Rust code that has a network stack.
+    pub(crate) are_programs: bool,
 }
 
 /// The hooks that implement `checks.recovers_within`.
@@ -60,7 +62,17 @@ impl<P: Protocol> Processes<P> {
             probes: None,
             message_class: |_| EventClass::default(),
             timer_topic: |_| Topic::Wake,
+            are_programs: true,
         }
+    }
+
+    /// Declares that the nodes are Rust code whose machines have only a network stack. They use the
+    /// simulated disk, and get no fault that needs a real program.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_rust_nodes(mut self) -> Processes<P> {
+        self.are_programs = false;
+        self
     }
 
     /// Sets the functions that classify the events of messages and timers for observers.

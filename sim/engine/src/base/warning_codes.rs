@@ -282,6 +282,11 @@ warning_codes! {
     /// New work failed after a dependency had returned without its data. If `checks.deny` names
     /// this code, that violates `workload`.
     EmptyDependency = "empty-dependency", Warning;
+    /// A handler sent a kind of `SEND_AFTER_SYNC`, and only then wrote and synced. If the message
+    /// depends on that write, a crash between the two breaks its promise.
+    SendBeforeWrite = "send-before-write", Warning;
+    /// A node on tokio opened a file of the host, which no crash or disk fault affects.
+    RealFile = "real-file", Mistake;
 }
 
 impl Waiver {

@@ -475,6 +475,7 @@ pub(super) mod tests {
             final_reads: false,
             readiness: false,
             recovery: false,
+            has_machines: false,
         };
         Core::new(plan, declared, &mut SeededDecider::from_seed(1))
     }

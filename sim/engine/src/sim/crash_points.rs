@@ -34,7 +34,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Records a crash point for each node at the last instant before the calm, and ends the
     /// survey.
     pub(super) fn record_last_crash_points(&mut self) {
-        if !Self::HAS_MACHINES || self.core.crash_survey.is_none() {
+        if !Self::HAS_PROGRAMS || self.core.crash_survey.is_none() {
             return;
         }
         let at =

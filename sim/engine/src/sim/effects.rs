@@ -113,6 +113,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.core.handle_side_channel(node, side_channel, event);
             self.staged.side_channel = None;
         }
+        if !P::SEND_AFTER_SYNC.is_empty() {
+            self.check_sends_before_write(node, event);
+        }
         while let Some(TimedEffect { offset, effect }) = self.staged.first() {
             if *offset > Span::ZERO || !self.core.nodes[node].is_running() {
                 return self.defer_effects(node, total);

@@ -1,5 +1,5 @@
 //! Runs the machine of a real program while the program is paused or down. See
-//! [`MachineInput`]. Nothing here is used for nodes that are Rust values.
+//! [`MachineInput`]. Of the nodes that are Rust values, only those on tokio have a machine.
 //!
 //! Packets and timers then go to `Host::run_machine`, so that peers still see ACK, FIN and RST.
 
@@ -9,7 +9,7 @@ use crate::api::decider::Decider;
 use crate::api::event::EventKind;
 use crate::api::host::{Host, MessageOf};
 use crate::api::machine::{FaultNotice, FaultPhase, MachineClock, MachineInput};
-use crate::api::protocol::Protocol;
+use crate::api::protocol::{Protocol, ProtocolConstants};
 use crate::base::class::Topic;
 use crate::base::ids::{EventId, NodeId};
 use crate::base::units::Span;
@@ -18,7 +18,7 @@ impl Core {
     /// Schedules a wake-up of the node's machine, after it was paused or resumed or its clock was
     /// changed.
     pub(super) fn wake_machine(&mut self, node: usize) {
-        if self.declared.readiness {
+        if self.declared.has_machines {
             let entry = self.schedule(self.now, Scheduled::Machine { node: node as u32 });
             self.nodes[node].machine_entry = Some(entry);
         }
@@ -27,6 +27,8 @@ impl Core {
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     pub(super) const HAS_MACHINES: bool = P::PROCESSES.is_some();
+    /// Whether the machines also have the nodes' files.
+    pub(super) const HAS_PROGRAMS: bool = ProtocolConstants::for_protocol::<P>().readiness;
 
     /// Delivers a message to the machine of a node that is not running. Returns false if the
     /// message is for the program, or if the machine has no power.

@@ -25,7 +25,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             return false;
         }
         let (is_paused, is_stopping) = (!state.is_running(), !state.stopping_for.is_empty());
-        if let Some(processes) = P::PROCESSES {
+        if let Some(processes) = P::PROCESSES.filter(|processes| processes.are_programs) {
             state.stopping_for.push(waiter);
             state.is_restarting = true;
             let expiry = Scheduled::StopTimeout { node: id.raw(), boot: state.boots };

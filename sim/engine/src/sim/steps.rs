@@ -27,7 +27,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         effect: &Effect<MessageOf<P>, TimerOf<P>>,
     ) -> bool {
         self.core.record_step(node);
-        if Self::HAS_MACHINES {
+        if Self::HAS_PROGRAMS {
             self.record_crash_point_before(node, effect);
         }
         self.begin_faults_at(node, 2 * (self.core.nodes[node].steps + 1));

@@ -166,7 +166,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         rng: &mut Stream,
         cause: EventId,
     ) {
-        if Self::HAS_MACHINES {
+        if Self::HAS_PROGRAMS {
             self.crash_machine(
                 node,
                 |seed| MachineInput::RandomCrash { outcome, seed },
@@ -189,7 +189,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn has_machines(&self) -> bool {
-        Self::HAS_MACHINES
+        Self::HAS_PROGRAMS
     }
 
     fn mark_damaged(&mut self, node: NodeId) {
@@ -377,7 +377,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         rng: &mut Stream,
         cause: EventId,
     ) {
-        if Self::HAS_MACHINES {
+        if Self::HAS_PROGRAMS {
             let input = |seed| MachineInput::Crash { unsynced, seed };
             return self.crash_machine(node, input, rng, cause);
         }
@@ -402,6 +402,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 }
             }
             self.run_monitors(Moment::Down(node), event);
+        }
+        if Self::HAS_MACHINES {
+            let event = self.core.last_event;
+            self.run_machine(node, MachineInput::Crash { unsynced, seed: 0 }, event);
         }
     }
 

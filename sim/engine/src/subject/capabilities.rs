@@ -24,6 +24,9 @@ pub struct Capabilities {
     /// `plan.config`.
     #[doc(hidden)]
     pub output_paths_in_config: bool,
+    /// The nodes' code may name any node of the cluster, so shrinking must remove none.
+    #[doc(hidden)]
+    pub fixed_nodes: bool,
 }
 
 impl Capabilities {
@@ -36,5 +39,6 @@ impl Capabilities {
         dynamic_properties: true,
         saves_files: true,
         output_paths_in_config: false,
+        fixed_nodes: false,
     };
 }

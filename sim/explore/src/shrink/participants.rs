@@ -32,7 +32,8 @@ impl Shrinker<'_, '_> {
         let Plan { checks, budget, faults, .. } = &self.best;
         let has_budget = BudgetCategory::ALL.into_iter().any(|claim| budget.limit(claim).is_some());
         let has_explicit_faults = faults.iter().any(|fault| !fault.name.starts_with(CHAOS_PREFIX));
-        checks.roles.values().any(|bounds| bounds.min > Some(1))
+        self.subject.capabilities().fixed_nodes
+            || checks.roles.values().any(|bounds| bounds.min > Some(1))
             || (has_budget && !faults.is_empty())
             || (has_explicit_faults && self.class == ViolationClass::Liveness)
     }

@@ -8,6 +8,7 @@ use squall_engine::subject::Subject;
 use squall_explore::isolated::{Isolated, answer_request_from_stdin};
 use squall_explore::watchdog::DEFAULT_TIMEOUT;
 use squall_explore::worker::WorkerFailure;
+use std::ffi::OsString;
 use std::io::Write;
 use std::process::Command;
 
@@ -25,15 +26,20 @@ pub(super) fn isolate_subject(subject: &'static dyn Subject) -> &'static dyn Sub
     if environment::read_var(WORKER_VAR).as_deref() == Some(protocol) {
         run_worker(subject);
     }
-    let Some(test) = environment::test_name() else {
-        panic!("`isolate` cannot determine the name of this test: use at least two test threads");
+    let arguments: Vec<OsString> = match environment::test_name() {
+        Some(test) => [&test, "--exact", "--nocapture", "--include-ignored"].map(Into::into).into(),
+        // A doctest or an ordinary program has no test harness.
+        None if std::thread::current().name() == Some("main") => {
+            std::env::args_os().skip(1).collect()
+        }
+        None => panic!("`isolate` cannot determine the name of this test: call it on its thread"),
     };
     let command = move || {
         let program = std::env::current_exe().map_err(|error| {
             WorkerFailure::Ended(format!("cannot locate the test executable: {error}"))
         })?;
         let mut command = Command::new(program);
-        command.args([&test, "--exact", "--nocapture", "--include-ignored"]);
+        command.args(&arguments);
         command.env(WORKER_VAR, protocol);
         Ok(command)
     };

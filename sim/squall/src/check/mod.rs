@@ -43,12 +43,17 @@ use std::path::{Path, PathBuf};
 ///     .holds();
 /// ```
 pub fn check<P: Protocol>() -> Check {
+    check_subject(const { &ProtocolSubject::<P>::new() }, std::any::type_name::<P>())
+}
+
+/// Like [`check()`], for a protocol that has its own host.
+#[doc(hidden)]
+pub fn check_subject(subject: &'static dyn Subject, type_name: &'static str) -> Check {
     crate::logs::init();
-    let subject: &'static dyn Subject = const { &ProtocolSubject::<P>::new() };
     Check {
         subject,
         in_process_subject: subject,
-        type_name: std::any::type_name::<P>(),
+        type_name,
         repros: Vec::new(),
         source: None,
         name: None,
@@ -169,8 +174,7 @@ impl Check {
     /// ```
     ///
     /// # Panics
-    /// Panics if the name of the current test cannot be determined, as happens with a single test
-    /// thread.
+    /// Panics on a thread that has no name, because that is how the current test is determined.
     #[track_caller]
     pub fn isolate(self) -> Check {
         Check { subject: isolated::isolate_subject(self.subject), ..self }

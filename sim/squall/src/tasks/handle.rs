@@ -49,6 +49,8 @@ pub(crate) struct SharedState<M: Message> {
     /// The most recently assigned id. Requests and sleeps share this counter.
     pub(super) last_id: u64,
     pub(super) sleepers: BTreeMap<u64, Option<Waker>>,
+    /// Whether the task that is being polled has begun to sleep for no time.
+    pub(super) has_zero_sleep: bool,
     pub(super) syncs: Vec<(Ticket, channel::OneshotSender<Result<(), DiskError>>)>,
     /// A value that a task has just passed to `Handle::expose`. Monitors can read it after the
     /// current handler returns.
@@ -77,6 +79,7 @@ impl<M: Message> SharedState<M> {
             requests: BTreeMap::new(),
             last_id: 0,
             sleepers: BTreeMap::new(),
+            has_zero_sleep: false,
             syncs: Vec::new(),
             exposed: None,
         }

@@ -12,12 +12,14 @@ mod inbox;
 mod report;
 pub mod runtime;
 mod shutdown;
+mod spins;
 mod threads;
 mod waits;
 
 pub use handle::{Either, Elapsed, Handle};
 
 use handle::{Command, SharedState};
+use spins::Spins;
 use squall_engine::disk::{DiskError, Ticket};
 use squall_engine::ids::NodeId;
 use squall_engine::node::{Context, Node, Session, Waits};
@@ -60,6 +62,7 @@ struct Task {
     shared_waker: Arc<TaskWaker>,
     /// What the task was waiting for after its last poll.
     waits: Vec<Wait>,
+    spins: Spins,
 }
 
 /// A closure that creates the main task of a node.
@@ -194,9 +197,17 @@ impl<M: Message> TaskExecutor<M> {
     }
 
     fn poll_task(&mut self, id: u64, cx: &mut Context<'_, TaskNode<M>>) {
-        let Some(Task { spawned, waker, waits, .. }) = self.tasks.get_mut(&id) else { return };
+        let Some(Task { spawned, waker, waits, spins, .. }) = self.tasks.get_mut(&id) else {
+            return;
+        };
         let poll = || spawned.future.as_mut().poll(&mut std::task::Context::from_waker(waker));
-        if waits::record_waits(waits, poll).is_pending() {
+        let is_pending = waits::record_waits(waits, poll).is_pending();
+        let has_zero_sleep = std::mem::take(&mut self.state.borrow_mut().has_zero_sleep);
+        if is_pending {
+            let has_yielded = self.ready.lock().contains(&id);
+            if has_yielded || has_zero_sleep {
+                spins.count(cx.now(), has_yielded, spawned.site);
+            }
             return;
         }
         if spawned.is_main {
@@ -221,7 +232,7 @@ impl<M: Message> TaskExecutor<M> {
             waker.wake_by_ref();
             self.tasks.insert(
                 self.last_task_id,
-                Task { spawned, waker, shared_waker, waits: Vec::new() },
+                Task { spawned, waker, shared_waker, waits: Vec::new(), spins: Spins::default() },
             );
         }
     }

@@ -74,6 +74,7 @@ impl<M: Message> NodeRuntime for RefCell<SharedState<M>> {
     fn set_alarm(&self, time: Span) -> u64 {
         let mut state = self.borrow_mut();
         state.last_id += 1;
+        state.has_zero_sleep |= time == Span::ZERO;
         let alarm = state.last_id;
         state.sleepers.insert(alarm, None);
         state.commands.push_back(Box::new(move |cx| cx.set_timer(Alarm(alarm), time)));

@@ -14,6 +14,7 @@ mod printing;
 mod repro;
 #[path = "../../guide/service.rs"]
 mod service;
+mod stalls;
 #[cfg(feature = "proptest")]
 mod strategies;
 mod task_lifecycle;

@@ -18,6 +18,7 @@ enum Order {
     AfterSync,
     AfterFileSync,
     InOnDisk,
+    BeforeWrite,
     BeforeSync,
     DuringSync,
     AfterSyncOfOtherFile,
@@ -55,8 +56,12 @@ impl Node for Store {
             return cx.send(from, Message::Value(request.reply(RegisterAnswer::Value(value))));
         };
         let reply = Message::Written(request.reply(RegisterAnswer::Ok));
+        if self.order == Order::BeforeWrite {
+            cx.send(from, reply.clone());
+        }
         cx.disk().slot("value").write(&value);
         match self.order {
+            Order::BeforeWrite => return cx.disk().sync(),
             Order::AfterSync => cx.disk().sync(),
             Order::AfterFileSync => cx.disk().sync_file("value"),
             Order::AfterSyncOfOtherFile => cx.disk().sync_file("other"),
@@ -123,6 +128,17 @@ fn run<const DECLARES: bool>(order: &str, extra: &str) -> Outcome {
     let planner = Planner::new(&subject, document.expect("valid TOML")).expect("a valid scenario");
     let plan = planner.plan(0).expect("a valid plan");
     subject.run_with(&plan, RunOptions::default()).expect("it runs").report.outcome
+}
+
+#[test]
+fn declared_kind_before_the_write_and_its_sync_gets_a_warning() {
+    let warnings =
+        |outcome: Outcome| Vec::from_iter(outcome.oversights.into_iter().map(|it| it.sentence));
+    let expected = "n1 sends Written, and only then writes and syncs; if Written depends on that \
+                    write, send it after the sync";
+    assert_eq!(warnings(run::<true>("before-write", "")), [expected]);
+    assert!(warnings(run::<false>("before-write", "")).is_empty());
+    assert!(warnings(run::<true>("after-sync", "")).is_empty());
 }
 
 #[test]

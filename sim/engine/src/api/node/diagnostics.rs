@@ -113,6 +113,12 @@ impl<N: Node> Context<'_, N> {
         );
     }
 
+    /// Adds a warning whose message is the node's name, followed by `text`.
+    #[doc(hidden)]
+    pub fn warn(&mut self, code: Waiver, text: &dyn Display) {
+        self.push_remark(text, Some(code.name()));
+    }
+
     fn push_remark(&mut self, text: &dyn Display, warning: Option<&'static str>) {
         if let Some(side_channel) = self.out.side_channel() {
             side_channel.remarks.push(Remark { text: to_bounded_line(text), warning });

@@ -282,6 +282,8 @@ pub(crate) struct ProtocolConstants {
     pub(crate) final_reads: bool,
     pub(crate) readiness: bool,
     pub(crate) recovery: bool,
+    /// Whether each node has a machine, whose network stack outlives its process.
+    pub(crate) has_machines: bool,
 }
 
 impl ProtocolConstants {
@@ -307,7 +309,8 @@ impl ProtocolConstants {
             transactions: P::Model::TRANSACTIONS,
             accumulates: P::Model::ACCUMULATES,
             final_reads: P::Model::FINAL_READS,
-            readiness: P::PROCESSES.is_some(),
+            readiness: matches!(P::PROCESSES, Some(Processes { are_programs: true, .. })),
+            has_machines: P::PROCESSES.is_some(),
             recovery: matches!(P::PROCESSES, Some(Processes { probes: Some(_), .. })),
         }
     }

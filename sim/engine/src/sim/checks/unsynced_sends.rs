@@ -4,12 +4,14 @@
 //! Invariant: nothing here changes the digest of a run that passes.
 
 use crate::api::decider::Decider;
+use crate::api::effect::{Effect, PlainEffect};
 use crate::api::host::{Host, MessageOf};
 use crate::api::monitor::{PropertyFailure, PropertyKind};
 use crate::api::node::Node;
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, NodeId};
 use crate::base::sorted::VecMap;
+use crate::base::warning_codes::Waiver;
 use crate::config::scenario::protocol_info::SEND_AFTER_SYNC;
 use crate::config::scenario::tables::Checks;
 use crate::sim::core::Core;
@@ -191,6 +193,30 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         sends.checks += 1;
         if sends.has_unsent_kind() {
             sends.record_first_send(&P::Node::kind(message), event);
+        }
+    }
+
+    /// Warns if the handler sends a declared kind before its first write, and then syncs.
+    pub(in crate::sim) fn check_sends_before_write(&mut self, node: usize, event: EventId) {
+        let effects = || self.staged.iter().map(|timed| &timed.effect);
+        let is_write = |effect: &Effect<_, _>| matches!(effect, Effect::Plain(PlainEffect::Change));
+        let Some(write) = effects().position(is_write) else { return };
+        if !effects().skip(write).any(|it| matches!(it, Effect::Plain(plain) if plain.is_sync())) {
+            return;
+        }
+        for effect in effects().take(write) {
+            let (Effect::Send { message, .. } | Effect::Broadcast { message }) = effect else {
+                continue;
+            };
+            let kind = P::Node::kind(message);
+            if self.core.unsynced_sends.declared.iter().any(|declared| declared.name == kind) {
+                let name = self.core.roster.name(NodeId::node(node as u32));
+                let message = format!(
+                    "{name} sends {kind}, and only then writes and syncs; if {kind} depends on \
+                     that write, send it after the sync"
+                );
+                self.core.advise(Waiver::SendBeforeWrite.name(), kind.into_owned(), event, message);
+            }
         }
     }
 

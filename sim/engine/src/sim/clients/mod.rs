@@ -560,6 +560,9 @@ impl Core {
         let pending = state.lanes[lane as usize].pending.as_mut();
         let pending = pending.expect("only an in-flight operation can be redirected");
         if pending.tries > REDIRECTS_MAX || pending.on_wake == WakeAction::Retry {
+            if let Some(to) = to.filter(|to| *to != from && pending.tries > REDIRECTS_MAX) {
+                self.progress.record_redirect_loop(client, pending.index, [from, to]);
+            }
             return None;
         }
         if let Some(node) = to

@@ -3,8 +3,10 @@
 use std::path::Path;
 
 /// The directory names of squall's crates under `sim`.
-const CRATES: [&str; 9] =
-    ["check", "checkers", "cli", "config", "engine", "explore", "programs", "replay", "squall"];
+const CRATES: [&str; 10] = [
+    "check", "checkers", "cli", "config", "engine", "explore", "programs", "replay", "squall",
+    "tokio",
+];
 
 /// Returns true if a source location (with or without line and column) is in one of squall's
 /// crates.

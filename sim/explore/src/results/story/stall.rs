@@ -1,4 +1,5 @@
-//! Finds the messages that Rust nodes keep exchanging while a client makes no progress.
+//! Finds the messages that Rust nodes keep exchanging while a client makes no progress, and the
+//! redirects that the client gets.
 
 use super::index::{EventIndex, input_kind, tokens};
 use super::record::BufferedEvent;
@@ -9,7 +10,7 @@ use squall_engine::ids::{EventId, NodeId};
 use squall_engine::sorted::sort_small_by_key;
 use squall_engine::trace::OperationRecord;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A kind of message repeats if at least this many arrive in the second half of a stall.
 const REPEATS_MIN: usize = 3;
@@ -17,6 +18,8 @@ const REPEATS_MIN: usize = 3;
 const KINDS_MAX: usize = 4;
 /// The most events that an excerpt shows of each kind, each from another sender.
 const SENDERS_MAX: usize = 2;
+/// The number of redirects that a client follows in one attempt.
+const LOOP_REDIRECTS_MIN: usize = 16;
 
 /// The messages that repeat until a liveness check fails.
 pub(super) struct Stall<'a> {
@@ -47,18 +50,24 @@ impl<'a> Stall<'a> {
         let is_late_message = |(id, event): &(EventId, &BufferedEvent)| {
             *id <= index.violation.event && event.at >= middle && sender(event).is_some()
         };
-        let messages: Vec<_> = index.handlers().filter(is_late_message).collect();
-        let mut key = find_key(index, index.operation(witness)?);
+        let mut messages: Vec<_> = index.handlers().filter(is_late_message).collect();
+        let stalled = index.operation(witness)?;
+        let redirects = find_redirects(index, stalled);
+        let mut key = find_key(index, stalled);
         let mut repeats = group_repeats(&messages, key);
-        if repeats.is_empty() && key.take().is_some() {
-            repeats = group_repeats(&messages, None);
-        }
-        if repeats.is_empty() {
-            return None;
+        if repeats.is_empty() && !redirects.as_ref().is_some_and(|it| it.is_loop) {
+            // Messages without any key, such as those of an election, can stall every operation.
+            let keys: BTreeSet<&str> = index.history.iter().flat_map(list_words).collect();
+            messages.retain(|(_, event)| !tokens(&event.text).any(|word| keys.contains(word)));
+            (key, repeats) = (None, group_repeats(&messages, None));
         }
         let mut events = repeats.iter().flat_map(|repeat| &repeat.events);
-        let is_busy = key.is_some() || events.any(|id| index.get(*id).changes_state());
-        Some(Stall { key, repeats, is_busy })
+        let mut is_busy = key.is_some() || events.any(|id| index.get(*id).changes_state());
+        if let Some(Redirects { repeat, is_loop }) = redirects {
+            is_busy |= is_loop;
+            repeats.push(repeat);
+        }
+        (!repeats.is_empty()).then_some(Stall { key, repeats, is_busy })
     }
 
     /// Returns the latest events of each repeating kind, with the most telling first.
@@ -67,8 +76,9 @@ impl<'a> Stall<'a> {
         for _ in 0..SENDERS_MAX {
             for repeat in &self.repeats {
                 let shown = examples.iter().filter(|id| repeat.events.contains(id));
-                let senders: Vec<_> = shown.map(|id| sender(index.get(*id))).collect();
-                let is_new = |id: &&EventId| !senders.contains(&sender(index.get(**id)));
+                let sender_of = |id: &EventId| find_ends(index.get(*id)).map(|(from, _)| from);
+                let senders: Vec<_> = shown.map(sender_of).collect();
+                let is_new = |id: &&EventId| !senders.contains(&sender_of(id));
                 examples.extend(repeat.events.iter().rev().find(is_new));
             }
         }
@@ -94,13 +104,52 @@ impl<'a> Stall<'a> {
 
 /// Returns the sender of a message from one node to another, or `None` for any other event.
 fn sender(event: &BufferedEvent) -> Option<NodeId> {
-    let (from, to) = match (event.kind, event.place) {
-        (EventKind::Deliver { from, .. }, Some(to)) | (EventKind::Lost { from, to, .. }, _) => {
-            (from, to)
-        }
-        _ => return None,
-    };
+    let (from, to) = find_ends(event)?;
     (from != to && !from.is_client() && !to.is_client()).then_some(from)
+}
+
+/// Returns the sender and the recipient of a message that is delivered or lost.
+fn find_ends(event: &BufferedEvent) -> Option<(NodeId, NodeId)> {
+    match (event.kind, event.place) {
+        (EventKind::Deliver { from, .. }, Some(to)) | (EventKind::Lost { from, to, .. }, _) => {
+            Some((from, to))
+        }
+        _ => None,
+    }
+}
+
+/// The replies that a stalled operation has got. None has completed it, so they are redirects.
+struct Redirects<'a> {
+    repeat: Repeat<'a>,
+    /// Whether nodes have sent the client to each other for as long as it follows them.
+    is_loop: bool,
+}
+
+fn find_redirects<'a>(index: &EventIndex<'a>, stalled: &OperationRecord) -> Option<Redirects<'a>> {
+    let client = index.get(stalled.invoked).place?;
+    let completions: BTreeSet<_> = index.history.iter().filter_map(|call| call.completed).collect();
+    let (mut events, mut followed, mut last_reply) = (Vec::new(), 0, None);
+    let later = index.events.range(stalled.invoked..).filter(|(_, it)| it.place == Some(client));
+    for (id, event) in later.take_while(|(id, _)| **id <= index.violation.event) {
+        match event.kind {
+            EventKind::Deliver { .. } if !completions.contains(id) => {
+                events.push(*id);
+                last_reply = Some(event.at);
+            }
+            EventKind::Retry if last_reply == Some(event.at) => followed += 1,
+            _ => {}
+        }
+    }
+    if events.len() < REPEATS_MIN {
+        return None;
+    }
+    let is_loop = followed >= LOOP_REDIRECTS_MIN;
+    Some(Redirects { repeat: Repeat { kind: "redirect", events }, is_loop })
+}
+
+/// Returns the arguments of an operation that are words, such as the `x` of `Write x=5`.
+fn list_words(call: &OperationRecord) -> impl Iterator<Item = &str> {
+    tokens(&call.operation).skip(1).filter(|word| word.starts_with(char::is_alphabetic))
 }
 
 /// Returns the first argument of an operation that is a word and that another operation has too,
@@ -108,10 +157,9 @@ fn sender(event: &BufferedEvent) -> Option<NodeId> {
 fn find_key<'a>(index: &EventIndex<'a>, stalled: &'a OperationRecord) -> Option<&'a str> {
     let is_shared = |word: &&str| {
         let mut others = index.history.iter().filter(|call| call.invoked != stalled.invoked);
-        word.starts_with(char::is_alphabetic)
-            && others.any(|call| tokens(&call.operation).skip(1).any(|other| other == *word))
+        others.any(|call| list_words(call).any(|other| other == *word))
     };
-    tokens(&stalled.operation).skip(1).find(is_shared)
+    list_words(stalled).find(is_shared)
 }
 
 fn group_repeats<'a>(

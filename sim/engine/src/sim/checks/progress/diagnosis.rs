@@ -100,6 +100,9 @@ impl Core {
         let observed = self.progress.overdue.filter(|(at, _)| *at == deadline);
         let (at, event) = observed.unwrap_or((deadline, self.last_event));
         let mut failure = self.diagnose_stuck_operation(waiting, deadline, queries);
+        if let Some(sentence) = self.describe_redirect_loop(waiting, deadline, queries) {
+            failure.sentence = sentence;
+        }
         if let Some(BlockedNodes { nodes, events }) = self.blocked_nodes(waiting.since + within / 2)
         {
             failure.sentence = format!("{}; {nodes}", failure.sentence);
@@ -107,6 +110,23 @@ impl Core {
         }
         failure.sentence += &self.describe_down_nodes();
         self.build_progress_violation(failure, (event, at), waiting.index)
+    }
+
+    /// Describes a stuck operation whose client has stopped following its redirects.
+    fn describe_redirect_loop(
+        &self,
+        waiting: WaitingOperation,
+        deadline: Time,
+        queries: &ProtocolQueries<'_>,
+    ) -> Option<String> {
+        let latest = self.progress.redirect_loops.get(&waiting.client);
+        let nodes = latest.filter(|latest| latest.index == waiting.index)?.nodes;
+        let [first, second] = nodes.map(|node| self.roster.name(node));
+        Some(format!(
+            "{} did not complete by {deadline} ms: {first} and {second} kept redirecting it, \
+             until the client stopped following them",
+            self.describe_operation(waiting.index, queries)
+        ))
     }
 
     /// Returns a message suffix that lists the nodes that are still down, such as

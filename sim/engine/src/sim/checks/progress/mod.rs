@@ -43,9 +43,19 @@ pub(in crate::sim) struct ProgressCheck {
     completed: Vec<u64>,
     /// The clients that were still waiting at the end of the run, but for less than the limit.
     pub(in crate::sim) suspects: Vec<Suspect>,
+    /// For each client, the latest operation whose redirects it has stopped following.
+    redirect_loops: BTreeMap<u32, RedirectLoop>,
     failed: bool,
     /// Whether the fault-free final phase has ended and its checks have run.
     pub(in crate::sim) is_checked: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct RedirectLoop {
+    /// The operation's index in the history.
+    index: usize,
+    /// The sender and the target of the last redirect, in the order of their ids.
+    nodes: [NodeId; 2],
 }
 
 /// An operation that completed after its deadline.
@@ -122,6 +132,16 @@ impl ProgressCheck {
             form: PropertyKind::Always,
             progress,
         })
+    }
+
+    pub(in crate::sim) fn record_redirect_loop(
+        &mut self,
+        client: u32,
+        index: usize,
+        mut nodes: [NodeId; 2],
+    ) {
+        nodes.sort();
+        self.redirect_loops.insert(client, RedirectLoop { index, nodes });
     }
 
     pub(in crate::sim) fn stop_recording(&mut self) {
@@ -219,7 +239,7 @@ impl Core {
         if name.starts_with(char::is_alphabetic) {
             name = readable::substitute(&self.roster, name);
         }
-        format!("{FIRES_TIMER} {name}")
+        format!("{FIRES_TIMER} {}", if name.is_empty() { text } else { &name })
     }
 }
 
