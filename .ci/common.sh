@@ -5,7 +5,7 @@ target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
 # The directory of the squall binary that `go_tests` and `grpc_cargo` use.
 binaries=$target/release
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/squall-ci
-PATH=$tools/rust/bin:$PATH$(printf ':%s' "$tools"/{actionlint,cargo-deny,go,lychee,mdbook,shellcheck}/bin)
+PATH=$tools/rust/bin:$PATH$(printf ':%s' "$tools"/{actionlint,cargo-deny,cargo-nextest,go,lychee,mdbook,shellcheck}/bin)
 # A step may install a tool that hides another, so the shell must not cache the paths of commands.
 set +h
 

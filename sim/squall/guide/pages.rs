@@ -19,6 +19,7 @@ pages! {
         services "services": "find and fix a double charge in a Compose project"
         exec "exec": "find and replay races in the tests that you already have"
         first_protocol "first-protocol": "write a protocol, find a bug in it, fix it"
+        tokio "tokio": "test existing tokio code in `cargo test`"
     }
     "design a test" {
         running "running": "run a scenario and read the result"
@@ -40,8 +41,7 @@ pages! {
         external_services "external-services": "mock an external API, with TLS"
     }
     "programs" {
-        programs "programs" (formerly tokio):
-            "test a program without containers; add load and final checks"
+        programs "programs": "test a program without containers; add load and final checks"
         verdicts "verdicts": "what fails a run, and how to add assertions"
         workloads "workloads": "write a client for any other API"
         threads "threads": "find races between threads, and run threads that spin"

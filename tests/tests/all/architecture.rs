@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// The workspace crates that each crate may depend on. A name in parentheses is the feature that
 /// must gate the dependency.
-const ALLOWED: [(&str, &[&str]); 13] = [
+const ALLOWED: [(&str, &[&str]); 14] = [
     ("squall-checkers", &[]),
     ("squall-check", &["squall-checkers"]),
     ("squall-engine", &["squall-check"]),
@@ -40,6 +40,7 @@ const ALLOWED: [(&str, &[&str]); 13] = [
     ("squall-runtime", &["squall-engine", "squall-check"]),
     ("squall-tracer", &[]),
     ("squall-programs", &["squall", "squall-config", "squall-experiments", "squall-tracer"]),
+    ("squall-tokio", &["squall", "squall-tracer"]),
     ("squall-scenarios", &["squall-programs", "squall-protocols", "squall", "squall-cli"]),
 ];
 

@@ -1,6 +1,7 @@
 //! Checks which crates a user of squall has to compile.
 
 use squall_tests::workspace::{cargo_stdout, read};
+use std::collections::BTreeSet;
 
 /// Crates that only the command line needs, and that protocol tests must not compile.
 const CLI_CRATES: [&str; 4] = ["clap", "ratatui", "crossterm", "squall-cli"];
@@ -30,6 +31,15 @@ fn no_protocol_depends_on_the_command_line() {
     users.sort_unstable();
     users.dedup();
     assert_eq!(users, ["squall-cli", "squall-program-tests", "squall-scenarios", "squall-tests"]);
+}
+
+#[test]
+fn only_the_tokio_crate_compiles_tokio() {
+    let arguments = ["tree", "--workspace", "--invert", "tokio", "--prefix", "none", "--locked"];
+    let printed = cargo_stdout(&arguments);
+    let names = printed.lines().filter_map(|line| line.split(' ').next());
+    let users = BTreeSet::from_iter(names.filter(|name| name.starts_with("squall")));
+    assert_eq!(users, BTreeSet::from(["squall-tokio"]));
 }
 
 #[test]

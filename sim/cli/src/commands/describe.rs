@@ -48,7 +48,7 @@ const WARNING_TOPICS: [(&str, &str); 4] = [
         "unused-faults failing-operations idle-clients ambiguous-role overlapping-groups \
          unconfirmed-writes",
     ),
-    ("Rust protocols", "stopped-serving stream-overflow slot-as-file"),
+    ("Rust protocols", "stopped-serving stream-overflow slot-as-file send-before-write"),
     (
         "APIs",
         "volatile-writes partial-effect rejected-effect remaining-experiments failing-writes \

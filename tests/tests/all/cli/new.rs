@@ -62,6 +62,19 @@ fn new_crate_can_depend_on_git_url() {
     assert!(manifest.contains(&dependency), "{manifest}");
 }
 
+/// The tests of `squall-tokio` compile the crate's sources, and run its tests.
+#[test]
+fn new_tokio_crate_depends_on_the_tokio_crate() {
+    let path = create_scratch_dir("new-tokio").join("store");
+    let output = run_cli(&Catalogue::new(), &format!("new --tokio {}", path.display()));
+    assert_eq!(output.exit, 0, "{}", output.err);
+    let manifest = fs::read_to_string(path.join("Cargo.toml")).expect("the crate has a manifest");
+    let source = root().join("sim/tokio").canonicalize().expect("the crate exists");
+    let entry = format!("\nsquall-tokio = {{ path = {source:?}, features = [\"axum\", ");
+    assert!(manifest.contains(&entry) && manifest.contains("name = \"store\""), "{manifest}");
+    assert!(path.join("src/simulation.rs").is_file());
+}
+
 #[test]
 fn guide_is_available_offline() {
     let output = run_cli(&Catalogue::new(), "help guide");

@@ -32,6 +32,9 @@ pub(crate) struct NewArgs {
     #[arg(long, value_name = "LANGUAGE")]
     #[arg(conflicts_with_all = ["squall", "program", "compose", "port"])]
     client: Option<client::Language>,
+    /// Write a crate with a service on tokio and axum instead, and its simulated tests.
+    #[arg(long, conflicts_with_all = ["program", "compose", "client", "port"])]
+    tokio: bool,
     /// The port on which the program serves HTTP.
     #[arg(long, value_name = "N", default_value_t = 8080, requires = "program")]
     port: u16,
@@ -63,6 +66,15 @@ const TEMPLATE_FILES: &[(&str, &str)] = &[
     ("scenarios/regressions/crashes.txt", include_str!("../../../template/regressions.txt")),
 ];
 
+/// The template files of `squall new --tokio`.
+const TOKIO_FILES: &[(&str, &str)] = &[
+    ("Cargo.toml", include_str!("../../../template/tokio/Cargo.toml.txt")),
+    (".gitignore", include_str!("../../../template/gitignore.txt")),
+    ("src/lib.rs", include_str!("../../../template/tokio/lib.rs")),
+    ("src/simulation.rs", include_str!("../../../template/tokio/simulation.rs")),
+    ("src/storage.rs", include_str!("../../../template/tokio/storage.rs")),
+];
+
 /// Creates a new crate, a client, or a scenario for existing programs.
 pub(crate) fn create_project(
     options: &NewArgs,
@@ -86,6 +98,9 @@ pub(crate) fn create_project(
         Some(arg) => DependencySource::parse(arg)?,
         None => DependencySource::from_current_binary(),
     };
+    if options.tokio {
+        return create_tokio_crate(path, name, source, console);
+    }
     let files = render_templates(name, &source);
     create_directory(path, &files, console)?;
     let path = shell_quote(path);
@@ -95,6 +110,28 @@ pub(crate) fn create_project(
     console.print_line(&format!(
         "run     cd {path} && cargo run --features cli -- run crashes --seed 1"
     ))?;
+    console.print_line(&format!("squall  {}", source.describe()))?;
+    Ok(Exit::Fine)
+}
+
+fn create_tokio_crate(
+    path: &str,
+    name: &str,
+    source: DependencySource,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let source = match source {
+        DependencySource::Directory(squall) => {
+            DependencySource::Directory(squall.with_file_name("tokio"))
+        }
+        other => other,
+    };
+    let entry = source.to_manifest_entry("squall-tokio", r#", features = ["axum", "hyper"]"#);
+    let render = |text: &str| text.replace("@name@", name).replace("@squall@", &entry);
+    let files = Vec::from_iter(TOKIO_FILES.iter().map(|(path, text)| (*path, render(text))));
+    create_directory(path, &files, console)?;
+    console.print_line(&format!("test    cd {} && cargo test", shell_quote(path)))?;
+    console.print_line(&format!("read    {} help guide tokio", console.program))?;
     console.print_line(&format!("squall  {}", source.describe()))?;
     Ok(Exit::Fine)
 }
@@ -123,7 +160,7 @@ fn create_directory(
 /// Returns the path and contents of each file in the new crate.
 fn render_templates(name: &str, source: &DependencySource) -> Vec<(&'static str, String)> {
     let (module, type_name, squall) =
-        (name.replace('-', "_"), protocol_type_name(name), source.to_manifest_entry());
+        (name.replace('-', "_"), protocol_type_name(name), source.to_manifest_entry("squall", ""));
     let schema: serde_json::Value = schema::schema::<serde_json::Value>().into();
     let schema = serde_json::to_string_pretty(&schema).expect("a schema is serializable") + "\n";
     let mut files = vec![("scenarios/schema.json", schema)];
@@ -143,7 +180,7 @@ const KEYWORDS: &str = "abstract as async await become box break const continue 
 /// Crate names that are already used by Cargo, the compiler or squall.
 const RESERVED_NAMES: &str = "alloc build core deps examples incremental proc-macro proc_macro \
      squall squall-check squall-checkers squall-cli squall-engine squall-explore squall-replay \
-     squall-runtime std test";
+     squall-runtime squall-tokio std test";
 
 /// Returns the last component of `dir`, or an error if it is not a valid crate name.
 fn validate_crate_name(dir: &Path) -> Result<&str, CliError> {
@@ -278,24 +315,27 @@ impl DependencySource {
         None
     }
 
-    /// Formats the dependency for `Cargo.toml`.
-    fn to_manifest_entry(&self) -> String {
+    /// Formats the dependency on the crate `name` for `Cargo.toml`. `more` has its other keys, each
+    /// after a comma.
+    fn to_manifest_entry(&self, name: &str, more: &str) -> String {
+        let version = env!("CARGO_PKG_VERSION");
+        let entry = |source: String| format!("{name} = {{ {source}{more} }}");
         match self {
-            DependencySource::Git(address, None) => format!("squall = {{ git = {address:?} }}"),
+            DependencySource::Git(address, None) => entry(format!("git = {address:?}")),
             DependencySource::Git(address, Some((key, value))) => {
-                format!("squall = {{ git = {address:?}, {key} = {value:?} }}")
+                entry(format!("git = {address:?}, {key} = {value:?}"))
             }
             DependencySource::Directory(path) if path.is_relative() => {
-                format!("squall = {{ path = {:?} }}", path.display().to_string())
+                entry(format!("path = {:?}", path.display().to_string()))
             }
             DependencySource::Directory(path) => format!(
                 "# This path exists on one machine only. Before you share this crate, use the \
-                 repository:\n\
-                 # squall = {{ git = \"https://…\" }}\n\
-                 squall = {{ path = {:?} }}",
-                path.display().to_string()
+                 repository:\n# {}\n{}",
+                entry("git = \"https://…\"".to_string()),
+                entry(format!("path = {:?}", path.display().to_string()))
             ),
-            DependencySource::Registry => format!("squall = {:?}", env!("CARGO_PKG_VERSION")),
+            DependencySource::Registry if more.is_empty() => format!("{name} = {version:?}"),
+            DependencySource::Registry => entry(format!("version = {version:?}")),
         }
     }
 
@@ -352,8 +392,9 @@ mod tests {
 
     #[test]
     fn dependency_source_is_parsed_from_git_url_or_directory() {
-        let git =
-            |arg: &str| DependencySource::parse(arg).ok().map(|source| source.to_manifest_entry());
+        let git = |arg: &str| {
+            DependencySource::parse(arg).ok().map(|source| source.to_manifest_entry("squall", ""))
+        };
         let want = |address: &str| Some(format!("squall = {{ git = \"{address}\" }}"));
         assert_eq!(git("https://example.org/squall"), want("https://example.org/squall"));
         assert_eq!(git("git@example.org:a/squall.git"), want("ssh://git@example.org/a/squall.git"));
@@ -369,7 +410,7 @@ mod tests {
     #[test]
     fn relative_checkout_is_relative_to_the_new_crate() {
         let source = DependencySource::parse("../..").expect("tests run in sim/cli");
-        let entry = source.relative_to(Path::new("new/keeper")).to_manifest_entry();
+        let entry = source.relative_to(Path::new("new/keeper")).to_manifest_entry("squall", "");
         assert_eq!(entry, r#"squall = { path = "../../../squall" }"#);
     }
 
@@ -388,7 +429,10 @@ mod tests {
             let build_dir = home.join("git/checkouts/squall-1a2b/0906727/sim/cli/../..");
             for program in [home.join("bin/squall"), PathBuf::from("/elsewhere/squall")] {
                 let found = DependencySource::from_install_metadata(&build_dir, &program);
-                assert_eq!(found.map(|source| source.to_manifest_entry()).as_deref(), want);
+                assert_eq!(
+                    found.map(|source| source.to_manifest_entry("squall", "")).as_deref(),
+                    want
+                );
             }
             assert_eq!(
                 DependencySource::from_install_metadata(
