@@ -100,7 +100,7 @@ impl<M: Service> Cluster<M> {
     }
 
     pub(crate) fn declared() -> Rc<Cluster<M>> {
-        let cluster = DECLARED.with_borrow(Clone::clone).and_then(|it| it.downcast().ok());
+        let cluster = DECLARED.with_borrow(Clone::clone).and_then(|any| any.downcast().ok());
         cluster.expect("a run happens on the thread that has called `check`")
     }
 }

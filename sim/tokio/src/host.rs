@@ -358,7 +358,7 @@ impl<M: Service> Host<Tokio<M>> for TokioHost<M> {
         let result = self.machines[node.index()].borrow_mut().run(now, input);
         let mut output = MachineOutput::default();
         output.sends =
-            result.sends.into_iter().map(|(to, it)| (to, Message::Packets(it))).collect();
+            result.sends.into_iter().map(|(to, packets)| (to, Message::Packets(packets))).collect();
         (output.wake_after, output.note) = (result.wake_after, result.note);
         output.no_effect = result.no_effect;
         output

@@ -89,7 +89,8 @@ impl Stream {
             }
         }
         let originals = self.recent.range(sequence..sequence + payload.len() as u64);
-        let shown = originals.map(|(_, label)| label).filter(|it| it.class.topic != Topic::Ack);
+        let shown =
+            originals.map(|(_, label)| label).filter(|label| label.class.topic != Topic::Ack);
         let texts = Vec::from_iter(shown.map(|label| label.text.as_str()));
         if texts.is_empty() {
             return Label::new(format!("{RETRANSMITS}{} bytes", payload.len()), Topic::Ack);
@@ -170,7 +171,8 @@ impl Http2 {
             let (_, value) = headers.iter().find(|(key, _)| key == name.as_bytes())?;
             Some(preview(value))
         };
-        let is_grpc = get("content-type").is_some_and(|it| it.starts_with("application/grpc"));
+        let is_grpc =
+            get("content-type").is_some_and(|value| value.starts_with("application/grpc"));
         if let Some(status) = get("grpc-status") {
             let message = get("grpc-message").map(|text| format!(" {}", text.replace("%20", " ")));
             return Some(format!("gRPC status {status}{}", message.unwrap_or_default()));
@@ -209,7 +211,8 @@ fn describe_http1(bytes: &[u8]) -> Option<String> {
 fn preview(bytes: &[u8]) -> String {
     let is_text = |text: &&str| text.chars().all(|c| !c.is_control() || "\r\n\t".contains(c));
     let Some(text) = std::str::from_utf8(bytes).ok().filter(is_text) else {
-        let hex = String::from_iter(bytes.iter().take(HEX_BYTES_MAX).map(|it| format!("{it:02x}")));
+        let hex =
+            String::from_iter(bytes.iter().take(HEX_BYTES_MAX).map(|byte| format!("{byte:02x}")));
         let more = if bytes.len() > HEX_BYTES_MAX { "…" } else { "" };
         let unit = if bytes.len() == 1 { "byte" } else { "bytes" };
         return format!("{} {unit} {hex}{more}", bytes.len());
@@ -240,7 +243,8 @@ mod tests {
         for split in 1..call.len() {
             let mut stream = Stream::default();
             assert_eq!(stream.label(0, HTTP2_PREFACE).class.topic, Topic::Ack);
-            let labels = [&call[..split], &call[split..]].map(|it| stream.label(stream.next, it));
+            let labels =
+                [&call[..split], &call[split..]].map(|part| stream.label(stream.next, part));
             let shown = labels.iter().filter(|label| label.class.topic != Topic::Ack);
             let texts = Vec::from_iter(shown.map(|label| label.text.as_str()));
             assert_eq!(texts.join(", "), "gRPC kv.Store/Put, 2 bytes 0807");

@@ -80,7 +80,8 @@ impl Shape {
     fn check_plan(&self, plan: &Plan) -> Result<(), PlanError> {
         let roster = Roster::new(&plan.cluster, &[]);
         let has_nodes = |kind: &str| roster.members_of(kind).is_some_and(|all| all.len() > 0);
-        let is_known = |kind: &&str| *kind == CLIENT_KIND || self.kinds.iter().any(|it| it == kind);
+        let is_known =
+            |kind: &&str| *kind == CLIENT_KIND || self.kinds.iter().any(|known| known == kind);
         if let Some(kind) = roster.kinds().find(|kind| !is_known(kind)) {
             return Err(PlanError(format!("the cluster has no `.node({kind:?}, main)`")));
         }

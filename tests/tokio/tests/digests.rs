@@ -87,7 +87,9 @@ fn check_tonic(service: &'static str) -> Check {
                 let index = rand::random_range(0..clients.len());
                 let result =
                     clients[index].check(HealthCheckRequest { service: service.into() }).await;
-                assert!(!result.as_ref().is_err_and(|it| it.code() == tonic::Code::NotFound));
+                assert!(
+                    !result.as_ref().is_err_and(|status| status.code() == tonic::Code::NotFound)
+                );
                 Ok(result.map(drop)?)
             })
             .await;

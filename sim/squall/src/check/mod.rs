@@ -287,6 +287,7 @@ impl Check {
         let gaps = vacuity::check_vacuity(prepared.scenario_name(), &coverage);
         if gaps.is_empty() {
             // This output is visible with `cargo test -- --nocapture`.
+            println!("{}: {}", prepared.scenario_name(), vacuity::describe_pass(&coverage));
             let never: Vec<String> = coverage.uncovered().iter().map(ToString::to_string).collect();
             if !never.is_empty() {
                 println!(

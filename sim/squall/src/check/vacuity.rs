@@ -1,6 +1,7 @@
 //! Applies the vacuity rules to the runs of a test.
 
 use super::environment;
+use squall_check::markup::{format_count, format_number};
 use squall_engine::plan::Intent;
 use squall_engine::scenario::Waiver;
 use squall_engine::subject::Planner;
@@ -22,6 +23,21 @@ pub(super) fn check_vacuity(scenario: &str, coverage: &Coverage) -> Vec<Gap> {
     let (failures, warnings): (Vec<Gap>, Vec<Gap>) = gaps.partition(Gap::is_failure);
     warnings.iter().for_each(|gap| warn(scenario, &gap.message()));
     failures
+}
+
+/// Describes what passing runs have exercised, such as
+/// `20 runs passed; 4,000 operations succeeded; faults: crash ×64`.
+pub(super) fn describe_pass(coverage: &Coverage) -> String {
+    let mut parts = vec![format!("{} passed", format_count(coverage.runs, "run"))];
+    if let Some(count) = coverage.answered {
+        parts.push(format!("{} succeeded", format_count(count, "operation")));
+    }
+    let describe = |(kind, count): (&String, &u64)| format!("{kind} ×{}", format_number(*count));
+    let faults = Vec::from_iter(coverage.kinds.iter().map(describe));
+    if !faults.is_empty() {
+        parts.push(format!("faults: {}", faults.join(", ")));
+    }
+    parts.join("; ")
 }
 
 /// Writes directly to stderr, because the test runner discards `eprintln!` output when the test

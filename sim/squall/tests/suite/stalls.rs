@@ -63,22 +63,19 @@ impl Protocol for Bouncer {
     }
 }
 
-fn failure_of<P: Protocol>(name: &str, scenario: &str) -> String {
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("stalls").join(name);
-    let check = squall::check::<P>().scenario(scenario).regressions(directory).seed(0);
-    failure_message(check)
-}
-
 #[test]
-fn story_of_a_redirect_loop_has_the_redirects() {
+fn story_of_a_redirect_loop_has_the_redirects_and_no_other_traffic() {
     let scenario = scenario! {
         [scenario] duration = "5s" calm = "4s"
         [cluster] nodes = 2 clients = 1
         [workload] keys = 1 mix = { read = 1 }
         [checks] progress_within = "3s"
     };
-    let failure = failure_of::<Bouncer>("redirects", scenario);
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("stalls");
+    let check = squall::check::<Bouncer>().scenario(scenario).regressions(directory).seed(0);
+    let failure = failure_message(check);
     assert_contains(&failure, &["n1 and n2 kept redirecting it", "ask n1)", "ask n2)"]);
+    assert!(!failure.contains("Gossip") && !failure.contains("no response"), "{failure}");
 }
 
 /// Its task never lets time pass: it sleeps for no time if `SLEEPS` is set, and otherwise yields.
@@ -111,8 +108,14 @@ impl<const SLEEPS: bool> Protocol for Spinner<SLEEPS> {
 #[test]
 fn task_that_stops_the_clock_fails_and_is_named() {
     let site = format!("stalls.rs:{SPINNER_LINE}");
-    let failure = failure_of::<Spinner<false>>("yields", "cluster.nodes = 1");
-    assert_contains(&failure, &["time stands still", &site, "yielded"]);
-    let failure = failure_of::<Spinner<true>>("sleeps", "cluster.nodes = 1");
-    assert_contains(&failure, &["time stands still", &site, "slept"]);
+    // `outcomes` does not shrink, which would repeat the million yields many times.
+    for (check, action) in [
+        (squall::check::<Spinner<false>>(), "yielded"),
+        (squall::check::<Spinner<true>>(), "slept"),
+    ] {
+        let mut outcomes = check.scenario("cluster.nodes = 1").seed(0).outcomes();
+        let (_, outcome) = outcomes.next().expect("one seed runs");
+        let violation = outcome.violation.expect("the run fails");
+        assert_contains(&violation.sentence, &["time stands still", &site, action]);
+    }
 }

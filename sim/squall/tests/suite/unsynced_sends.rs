@@ -133,7 +133,7 @@ fn run<const DECLARES: bool>(order: &str, extra: &str) -> Outcome {
 #[test]
 fn declared_kind_before_the_write_and_its_sync_gets_a_warning() {
     let warnings =
-        |outcome: Outcome| Vec::from_iter(outcome.oversights.into_iter().map(|it| it.sentence));
+        |outcome: Outcome| Vec::from_iter(outcome.oversights.into_iter().map(|gap| gap.sentence));
     let expected = "n1 sends Written, and only then writes and syncs; if Written depends on that \
                     write, send it after the sync";
     assert_eq!(warnings(run::<true>("before-write", "")), [expected]);

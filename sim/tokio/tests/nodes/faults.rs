@@ -52,7 +52,9 @@ fn check_fault(fault: &str, read: ErrorKind, connect: Option<ErrorKind>) -> Chec
                 tokio::join!(timeout(second * 2, stream.read_u8()), sleep(second * 3));
             assert_eq!(result.map_or(TimedOut, |result| result.unwrap_err().kind()), read);
             let (result, ()) = tokio::join!(timeout(second / 2, call()), sleep(second * 6));
-            assert_eq!(result.map_or(Some(TimedOut), |it| it.err().map(|it| it.kind())), connect);
+            let error =
+                result.map_or(Some(TimedOut), |stream| stream.err().map(|error| error.kind()));
+            assert_eq!(error, connect);
             Ok(call().await.map(drop)?)
         })
         .check()

@@ -121,7 +121,10 @@ async fn native_sockets_have_the_expected_results() -> std::io::Result<()> {
     closed.bind(([127, 0, 0, 1], 0).into())?;
     let addresses = [listener.local_addr()?, udp.local_addr()?, closed.local_addr()?];
     tokio::spawn(native::serve(listener, udp));
-    assert_eq!(native::observe("127.0.0.1", addresses.map(|it| it.port())).await?, EXPECTED);
+    assert_eq!(
+        native::observe("127.0.0.1", addresses.map(|address| address.port())).await?,
+        EXPECTED
+    );
     Ok(())
 }
 

@@ -201,7 +201,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let effects = || self.staged.iter().map(|timed| &timed.effect);
         let is_write = |effect: &Effect<_, _>| matches!(effect, Effect::Plain(PlainEffect::Change));
         let Some(write) = effects().position(is_write) else { return };
-        if !effects().skip(write).any(|it| matches!(it, Effect::Plain(plain) if plain.is_sync())) {
+        if !effects()
+            .skip(write)
+            .any(|effect| matches!(effect, Effect::Plain(plain) if plain.is_sync()))
+        {
             return;
         }
         for effect in effects().take(write) {

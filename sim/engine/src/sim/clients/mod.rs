@@ -561,7 +561,7 @@ impl Core {
         let pending = pending.expect("only an in-flight operation can be redirected");
         if pending.tries > REDIRECTS_MAX || pending.on_wake == WakeAction::Retry {
             if let Some(to) = to.filter(|to| *to != from && pending.tries > REDIRECTS_MAX) {
-                self.progress.record_redirect_loop(client, pending.index, [from, to]);
+                self.progress.record_redirect_loop(client, pending.index, self.now, [from, to]);
             }
             return None;
         }

@@ -238,7 +238,11 @@ impl<'a, 'b> Selector<'a, 'b> {
     fn propose(&mut self, rank: Rank, events: impl IntoIterator<Item = EventId>) {
         let (index, last) = (self.index, self.last);
         let known = events.into_iter().filter(|id| *id <= last && index.events.contains_key(id));
-        let rows = known.filter_map(|id| index.row_of(id));
+        let is_related = |id: &EventId| {
+            self.evidence.contains(id)
+                || !index.stall.as_ref().is_some_and(|stall| stall.is_unrelated(*id))
+        };
+        let rows = known.filter(is_related).filter_map(|id| index.row_of(id));
         self.proposals.extend(rows.enumerate().map(|(turn, id)| (rank, turn, id)));
     }
 

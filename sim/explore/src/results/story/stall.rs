@@ -29,6 +29,8 @@ pub(super) struct Stall<'a> {
     repeats: Vec<Repeat<'a>>,
     /// Whether the nodes keep working on the operation or on others, and do not merely wait.
     pub(super) is_busy: bool,
+    /// The messages and timers that belong to other work, which a story leaves out.
+    unrelated: BTreeSet<EventId>,
 }
 
 struct Repeat<'a> {
@@ -53,21 +55,27 @@ impl<'a> Stall<'a> {
         let mut messages: Vec<_> = index.handlers().filter(is_late_message).collect();
         let stalled = index.operation(witness)?;
         let redirects = find_redirects(index, stalled);
+        let is_loop = redirects.as_ref().is_some_and(|redirects| redirects.is_loop);
         let mut key = find_key(index, stalled);
+        if is_loop {
+            key = key.or(list_words(stalled).next());
+        }
         let mut repeats = group_repeats(&messages, key);
-        if repeats.is_empty() && !redirects.as_ref().is_some_and(|it| it.is_loop) {
+        if repeats.is_empty() && !is_loop {
             // Messages without any key, such as those of an election, can stall every operation.
             let keys: BTreeSet<&str> = index.history.iter().flat_map(list_words).collect();
             messages.retain(|(_, event)| !tokens(&event.text).any(|word| keys.contains(word)));
             (key, repeats) = (None, group_repeats(&messages, None));
         }
         let mut events = repeats.iter().flat_map(|repeat| &repeat.events);
-        let mut is_busy = key.is_some() || events.any(|id| index.get(*id).changes_state());
-        if let Some(Redirects { repeat, is_loop }) = redirects {
-            is_busy |= is_loop;
-            repeats.push(repeat);
-        }
-        (!repeats.is_empty()).then_some(Stall { key, repeats, is_busy })
+        let is_busy = is_loop || key.is_some() || events.any(|id| index.get(*id).changes_state());
+        repeats.extend(redirects.map(|redirects| redirects.repeat));
+        let unrelated = key.map(|key| find_unrelated(index, key, is_loop)).unwrap_or_default();
+        (!repeats.is_empty()).then_some(Stall { key, repeats, is_busy, unrelated })
+    }
+
+    pub(super) fn is_unrelated(&self, id: EventId) -> bool {
+        self.unrelated.contains(&id)
     }
 
     /// Returns the latest events of each repeating kind, with the most telling first.
@@ -118,6 +126,27 @@ fn find_ends(event: &BufferedEvent) -> Option<(NodeId, NodeId)> {
     }
 }
 
+/// Returns the timers and the messages between nodes that mention other keys than `key`. A loop of
+/// redirects involves no other node, so there it also returns every kind that keeps repeating.
+fn find_unrelated(index: &EventIndex<'_>, key: &str, is_loop: bool) -> BTreeSet<EventId> {
+    let keys: BTreeSet<&str> = index.history.iter().flat_map(list_words).collect();
+    let mut by_kind: BTreeMap<&str, Vec<EventId>> = BTreeMap::new();
+    for (id, event) in index.handlers() {
+        let is_internal = sender(event).is_some() || event.kind == EventKind::Timer;
+        let mentions_key = tokens(&event.text).any(|word| word == key);
+        if is_internal && !mentions_key && event.role_change.is_none() {
+            by_kind.entry(input_kind(event)).or_default().push(id);
+        }
+    }
+    let mut unrelated = BTreeSet::new();
+    for events in by_kind.into_values() {
+        let is_background = is_loop && events.len() >= REPEATS_MIN;
+        let has_key = |id: &EventId| tokens(&index.get(*id).text).any(|word| keys.contains(word));
+        unrelated.extend(events.into_iter().filter(|id| is_background || has_key(id)));
+    }
+    unrelated
+}
+
 /// The replies that a stalled operation has got. None has completed it, so they are redirects.
 struct Redirects<'a> {
     repeat: Repeat<'a>,
@@ -129,7 +158,8 @@ fn find_redirects<'a>(index: &EventIndex<'a>, stalled: &OperationRecord) -> Opti
     let client = index.get(stalled.invoked).place?;
     let completions: BTreeSet<_> = index.history.iter().filter_map(|call| call.completed).collect();
     let (mut events, mut followed, mut last_reply) = (Vec::new(), 0, None);
-    let later = index.events.range(stalled.invoked..).filter(|(_, it)| it.place == Some(client));
+    let later =
+        index.events.range(stalled.invoked..).filter(|(_, event)| event.place == Some(client));
     for (id, event) in later.take_while(|(id, _)| **id <= index.violation.event) {
         match event.kind {
             EventKind::Deliver { .. } if !completions.contains(id) => {

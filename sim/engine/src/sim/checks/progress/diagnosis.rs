@@ -119,13 +119,22 @@ impl Core {
         deadline: Time,
         queries: &ProtocolQueries<'_>,
     ) -> Option<String> {
-        let latest = self.progress.redirect_loops.get(&waiting.client);
-        let nodes = latest.filter(|latest| latest.index == waiting.index)?.nodes;
-        let [first, second] = nodes.map(|node| self.roster.name(node));
+        let WaitingOperation { since, index, client, .. } = waiting;
+        let latest = self.progress.redirect_loops.get(&client)?;
+        // An earlier operation's loop explains the wait only if it lasted into its second half.
+        if latest.index != index && latest.at < since + deadline.since(since) / 2 {
+            return None;
+        }
+        let call = &self.clients.calls()[index];
+        let summary = if call.called_at <= since {
+            format!("{} did not complete by {deadline} ms", self.describe_operation(index, queries))
+        } else {
+            format!("{} completed no operation from {since} ms to {deadline} ms", call.process)
+        };
+        let [first, second] = latest.nodes.map(|node| self.roster.name(node));
         Some(format!(
-            "{} did not complete by {deadline} ms: {first} and {second} kept redirecting it, \
-             until the client stopped following them",
-            self.describe_operation(waiting.index, queries)
+            "{summary}: {first} and {second} kept redirecting it, until the client stopped \
+             following them"
         ))
     }
 

@@ -54,6 +54,7 @@ pub(in crate::sim) struct ProgressCheck {
 struct RedirectLoop {
     /// The operation's index in the history.
     index: usize,
+    at: Time,
     /// The sender and the target of the last redirect, in the order of their ids.
     nodes: [NodeId; 2],
 }
@@ -138,10 +139,11 @@ impl ProgressCheck {
         &mut self,
         client: u32,
         index: usize,
+        at: Time,
         mut nodes: [NodeId; 2],
     ) {
         nodes.sort();
-        self.redirect_loops.insert(client, RedirectLoop { index, nodes });
+        self.redirect_loops.insert(client, RedirectLoop { index, at, nodes });
     }
 
     pub(in crate::sim) fn stop_recording(&mut self) {
