@@ -182,6 +182,7 @@ fn outage_trials() -> impl IntoIterator<Item = Trial> {
         outages::worker_that_does_not_subscribe_again_is_stuck_until_it_is_fixed,
         outages::late_recovery_warns_and_an_exit_advises_a_restart_policy,
         outages::outages_without_operations_send_the_declared_requests,
+        outages::node_with_the_same_port_and_another_protocol_is_no_member,
         outages::later_pass_moves_a_dependency_and_erases_its_data,
         outages::probe_that_stops_working_without_the_outage_has_an_unknown_recovery,
         outages::seed_that_recovers_late_warns_unless_the_limit_is_declared,

@@ -158,6 +158,14 @@ pub(crate) fn outages_without_operations_send_the_declared_requests() {
     find(&failures, "workload/still-fails", &["`POST /items` got status 503"]);
 }
 
+pub(crate) fn node_with_the_same_port_and_another_protocol_is_no_member() {
+    let cache = "config.programs.cache = { PROGRAM 'cache'], ready.port = 80 }\n";
+    let nodes = ORDERS.replace("worker = 1", "worker = 1, cache = 1");
+    let project = project("other-protocol", "deaf", &[&nodes, cache, OPERATIONS]);
+    let [failures, _] = run_outages(&project, VOLATILE);
+    find(&failures, "workload/stuck", &["`broker` was down for 40s"]);
+}
+
 pub(crate) fn later_pass_moves_a_dependency_and_erases_its_data() {
     let project = project("later", "set-up-once", &[ORDERS, REQUESTS]);
     let [failures, warnings] =

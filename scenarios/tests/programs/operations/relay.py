@@ -177,6 +177,12 @@ def repair() -> None:
                     store(note)
 
 
+def serve_other_protocol(connection: socket.socket) -> None:
+    with suppress(OSError), connection:
+        while connection.recv(4096):
+            connection.sendall(b"-ERR unknown command\r\n")
+
+
 def serve(connection: socket.socket, handle: Callable[[str, str, socket.socket], Response]) -> None:
     with suppress(OSError), connection:
         while request := connection.recv(4096).decode():
@@ -203,5 +209,7 @@ if sys.argv[1] == "member":
     os.makedirs("notes", exist_ok=True)
     start_new_thread(repair, ())
 listener = socket.create_server(("", 80))
+while sys.argv[1] == "cache":
+    start_new_thread(serve_other_protocol, (listener.accept()[0],))
 while True:
     start_new_thread(serve, (listener.accept()[0], globals()[sys.argv[1]]))

@@ -253,6 +253,10 @@ impl Connection {
                 self.is_closing |= !is_reusable;
                 outcome
             }
+            // Another kind of node may use the same port for another protocol.
+            Err(ParseError::Malformed(_)) if declared.is_for_other_kind(request) => {
+                Outcome::Unknown
+            }
             Err(ParseError::Malformed(expected)) => Outcome::Malformed(expected),
             Err(ParseError::Incomplete) if !self.is_closed => return,
             Err(ParseError::Incomplete) if self.is_established => Outcome::Unknown,

@@ -383,6 +383,13 @@ impl DeclaredWorkload {
         !self.journal.borrow().successes(name).is_empty()
     }
 
+    /// Returns true if the request goes to another kind of node than its operation names, as when
+    /// an experiment looks for the members of a cluster.
+    pub(crate) fn is_for_other_kind(&self, request: &Request<WorkloadModel>) -> bool {
+        let (call, destination) = (call_of(request), self.declaration(request).destination());
+        call.port.is_some() && call.server.as_deref() != destination.map(|(kind, _)| kind)
+    }
+
     /// Returns true if any call of the request's operation has returned data.
     pub(crate) fn has_succeeded(&self, request: &Request<WorkloadModel>) -> bool {
         let journal = self.journal.borrow();
