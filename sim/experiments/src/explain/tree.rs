@@ -151,8 +151,9 @@ impl Judge<'_> {
         let (Schedule::Fault(fault), Some(_)) = (&experiment.schedule, &located.reached) else {
             return Ok(list_calls(config, experiment, located, colliding));
         };
-        // No call has this shape, so the script follows the request and injects nothing.
-        let at = Point::Shape { shape: String::new(), index: 0 };
+        // No call has this index, so the script follows the request and injects nothing. The shape
+        // alone would match a statement that is only a comment, such as the `-- ping` of pgx.
+        let at = Point::Shape { shape: String::new(), index: u32::MAX };
         let schedule = Schedule::Fault(Fault { at, repeats: false, ..fault.clone() });
         let Some(mut usual) = self.run_located(&experiment.with_schedule(schedule))? else {
             return Ok(list_calls(config, experiment, located, colliding));

@@ -4,6 +4,7 @@ use super::services::{INCREMENT, SELECT, SHOW_COUNT, Service, Statement, UPDATE,
 use super::transcript::{after_reply, experiment, format_verdict, kill, twins};
 use expect_test::expect;
 use serde_json::{Value, json};
+use squall_engine::subject::PlanKey;
 
 const INCREMENT_IN_MEMORY: Statement =
     Statement { text: "SELECT 1", run: |data, _| *data.variable("count") += 1 };
@@ -118,6 +119,19 @@ fn kill_between_two_writes_is_a_partial_effect() {
         partial-effect: read/count
         because: Request A is `POST /item`. A got no result. Then `GET /item` has 1 in `/count`. Without the request, the result is 0. web1 was killed after `INCREMENT count`. The effect of A is present in `read/count`; absent in `read/log`.
     "#]].assert_eq(&service.transcript(kill(json!({ "call": 0 }))));
+}
+
+#[test]
+fn run_without_the_fault_passes_a_statement_that_is_only_a_comment() {
+    let service =
+        Service::new(&[statement("-- ping", |_, _| {}), INCREMENT_IN_MEMORY], SHOW_MEMORY);
+    let mut plan = service.plan();
+    plan.config[PlanKey::Experiment.name()] = kill(after_reply());
+    let calls = service.judge(&plan).comparison.calls;
+    assert!(
+        calls.iter().any(|call| call.text == "SELECT 1" && call.only_in.is_none()),
+        "{calls:#?}"
+    );
 }
 
 #[test]
