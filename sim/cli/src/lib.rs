@@ -48,8 +48,9 @@ fn try_command(
 ) -> Result<Exit, CliError> {
     let result = match args::parse(args) {
         ParsedArgs::Command(color, mut command) => {
+            let prefers_trace = !matches!(*command, Command::Verify(_));
             for argument in command.list_repros() {
-                ops::finding_numbers::resolve(catalogue, argument)?;
+                ops::finding_numbers::resolve(catalogue, argument, prefers_trace)?;
             }
             console.paint = OutputStyle::new(color, console);
             host::node_names::begin_command(command.describes_runs_as_text());

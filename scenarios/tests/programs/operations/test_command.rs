@@ -115,6 +115,11 @@ pub(crate) fn finding_is_printed_with_its_repro_while_the_test_runs_and_keeps_it
     project.expect("replay 1 --headless --size 80x24", 0, &tree);
     project.expect("export 1 --format markdown", 0, &tree);
     project.expect("verify 1", 1, &["STILL FAILS"]);
+    let repro = repro.trim();
+    project.expect(&format!("run {repro} --trace {}", repro.replace(".json", ".trace")), 1, &[]);
+    fs::write(project.0.join(repro), "{").expect("cannot write the file");
+    project.expect("export 1 --format markdown", 0, &tree);
+    project.expect("verify 1", 2, &[]);
     project.expect("replay 99", 2, &["has the findings 1 to"]);
     fs::write(project.0.join("1"), "{").expect("cannot write the file");
     project.expect("export 1 --format markdown", 2, &[]);

@@ -9,7 +9,12 @@ use std::path::Path;
 pub(crate) const DEFAULT_OUT_DIR: &str = "squall-out";
 
 /// Replaces the number of a finding by the path of its repro. A file or a scenario comes first.
-pub(crate) fn resolve(catalogue: &Catalogue, argument: &mut String) -> Result<(), CliError> {
+/// With `prefers_trace`, it takes the trace if there is one, which needs no run and outlasts a fix.
+pub(crate) fn resolve(
+    catalogue: &Catalogue,
+    argument: &mut String,
+    prefers_trace: bool,
+) -> Result<(), CliError> {
     let is_number = argument.bytes().all(|byte| byte.is_ascii_digit());
     let Some(number) = argument.parse::<usize>().ok().filter(|_| is_number) else { return Ok(()) };
     if Path::new(argument).exists() || catalogue.scenario_text(argument).is_some() {
@@ -33,6 +38,9 @@ pub(crate) fn resolve(catalogue: &Catalogue, argument: &mut String) -> Result<()
         )));
     };
     let directory = if heading.is_warning { out.join(WARNINGS_DIRECTORY) } else { out.into() };
-    *argument = directory.join(format!("{}.json", heading.stem)).display().to_string();
+    let [trace, repro] =
+        ["trace", "json"].map(|extension| directory.join(format!("{}.{extension}", heading.stem)));
+    let path = if prefers_trace && trace.is_file() { trace } else { repro };
+    *argument = path.display().to_string();
     Ok(())
 }

@@ -20,8 +20,8 @@ const BY_REASON: [(&str, &str); 22] = [
     ("slow-recovery", "Slow recovery"),
     ("stale-read", "Old data is served"),
     ("unreplicated-write", "A write is lost before it spreads"),
-    ("empty-dependency", "Does not recover from lost data"),
-    ("rows-differ", "Wrong rows after a race"),
+    ("empty-dependency", "Work stops after a dependency loses its data"),
+    ("rows-differ", "Wrong rows in the database"),
     ("concurrent-error", "Errors under concurrency"),
     ("sequential-error", "A repeated request fails"),
 ];
