@@ -76,7 +76,7 @@ pub(super) fn collect_repro_diagnostics(
     let trace = prepare_output_stem(&run.plan).map(|stem| stem.with_added_extension("trace"));
     collector.rerun_with_story(&run.plan, &run.report, trace.ok().as_deref());
     if find_violation(&run.report).is_some() {
-        collector.add_row("why", explain_command(path));
+        collector.add_explain_row(&run.plan, path);
     }
     let story = &mut collector.diagnostics.story;
     if story.first().is_some_and(String::is_empty) {
@@ -185,8 +185,17 @@ impl DiagnosticsCollector<'_> {
         }
         self.rerun_with_story(plan, first, Some(&stem.with_added_extension("trace")));
         if let Some(path) = repro_path {
-            self.add_row("why", explain_command(&path));
+            self.add_explain_row(plan, &path);
             self.diagnostics.repro = Some(path);
+        }
+    }
+
+    fn add_explain_row(&mut self, plan: &Plan, repro: &Path) {
+        // A tokio cluster exists only inside its test, so no command line can run it.
+        if plan.scenario.protocol != "tokio" {
+            let command =
+                format!("{} explain {}", environment::cli_command(), path_argument(repro));
+            self.add_row("why", command);
         }
     }
 
@@ -240,10 +249,6 @@ impl DiagnosticsCollector<'_> {
 pub(super) fn new_story_builder(violation: &Violation, is_shrunk: bool) -> StoryBuilder {
     let builder = StoryBuilder::new(violation);
     if is_shrunk { builder.detailed() } else { builder }
-}
-
-fn explain_command(repro: &Path) -> String {
-    format!("{} explain {}", environment::cli_command(), path_argument(repro))
 }
 
 fn path_argument(path: &Path) -> String {

@@ -273,12 +273,14 @@ impl Check {
         let prepared = self.prepare()?;
         let seeds = prepared.seeds_with_regressions_first()?;
         let mut coverage = vacuity::empty_coverage(&prepared.planner, &prepared.allowed);
-        let mut runs = 0;
+        let (mut runs, mut unsuccessful) = (0, 0);
         runs::run_seeds(&prepared.planner, &seeds, prepared.jobs, |run| {
             // The vacuity rules depend on the number of seeds. If the test specifies only one, do
             // not count the saved regression seeds.
             if prepared.seeds.len() > 1 || prepared.seeds == [run.plan.seed] {
                 coverage.add_run(&run);
+                let stats = &run.report.outcome.stats;
+                unsuccessful += stats.failed + stats.unknown;
             }
             prepared.check_determinism(&run, runs)?;
             runs += 1;
@@ -287,7 +289,8 @@ impl Check {
         let gaps = vacuity::check_vacuity(prepared.scenario_name(), &coverage);
         if gaps.is_empty() {
             // This output is visible with `cargo test -- --nocapture`.
-            println!("{}: {}", prepared.scenario_name(), vacuity::describe_pass(&coverage));
+            let counts = vacuity::describe_pass(&coverage, unsuccessful);
+            println!("{}: {counts}", prepared.scenario_name());
             let never: Vec<String> = coverage.uncovered().iter().map(ToString::to_string).collect();
             if !never.is_empty() {
                 println!(

@@ -26,11 +26,12 @@ pub(super) fn check_vacuity(scenario: &str, coverage: &Coverage) -> Vec<Gap> {
 }
 
 /// Describes what passing runs have exercised, such as
-/// `20 runs passed; 4,000 operations succeeded; faults: crash ×64`.
-pub(super) fn describe_pass(coverage: &Coverage) -> String {
+/// `20 runs passed; 4,000 operations succeeded, and 12 did not; faults: crash ×64`.
+pub(super) fn describe_pass(coverage: &Coverage, unsuccessful: u64) -> String {
     let mut parts = vec![format!("{} passed", format_count(coverage.runs, "run"))];
     if let Some(count) = coverage.answered {
-        parts.push(format!("{} succeeded", format_count(count, "operation")));
+        let (successes, others) = (format_count(count, "operation"), format_number(unsuccessful));
+        parts.push(format!("{successes} succeeded, and {others} did not"));
     }
     let describe = |(kind, count): (&String, &u64)| format!("{kind} ×{}", format_number(*count));
     let faults = Vec::from_iter(coverage.kinds.iter().map(describe));
@@ -46,4 +47,17 @@ pub(super) fn warn(scenario: &str, message: &str) {
     let test = environment::test_name().map(|name| format!("{name}: ")).unwrap_or_default();
     let line = format!("squall: warning: {test}{scenario}: {message}\n");
     let _ = std::io::stderr().write_all(line.as_bytes());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pass_names_its_operations_and_faults() {
+        let kinds = [("crash".to_string(), 64)].into();
+        let coverage = Coverage { runs: 20, answered: Some(4_000), kinds, ..Coverage::default() };
+        let text = "20 runs passed; 4,000 operations succeeded, and 12 did not; faults: crash ×64";
+        assert_eq!(describe_pass(&coverage, 12), text);
+    }
 }

@@ -114,6 +114,7 @@ fn assert_shrunk(failure: &str, parts: &[&str]) {
 fn missing_sync_is_found_and_its_story_shows_http() {
     let failure = failure_of(template::simulation::check(false).seeds(0..20));
     assert_shrunk(&failure, &["PUT /value/", "204 No Content", "crashes", "GET /value"]);
+    assert!(failure.contains(" replay ") && !failure.contains(" explain "), "{failure}");
     for handshake in ["connects to", "accepts", "acknowledges"] {
         assert!(!failure.contains(handshake), "{failure}");
     }
