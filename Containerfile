@@ -1,4 +1,4 @@
-# sim/squall/guide/ci.md lists the options that these images need at run time.
+# sim/squall/guide/containers.md lists the options that these images need at run time.
 FROM rust:1.95-bookworm AS build
 COPY . /squall
 RUN cargo install --locked --path /squall/scenarios --root /usr/local

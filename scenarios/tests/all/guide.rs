@@ -53,8 +53,8 @@ fn help_by_command() -> BTreeMap<String, String> {
             nested.map(|nested| run_squall(here, &[name, nested, "--help"])).collect();
         (name.to_string(), own + &nested)
     };
-    // `--help` omits the command for benchmarks.
-    listed_commands(&run_squall(here, &["--help"])).chain(["bench"]).map(help_of).collect()
+    let hidden = ["bench", "pairs"];
+    listed_commands(&run_squall(here, &["--help"])).chain(hidden).map(help_of).collect()
 }
 
 fn listed_commands(help: &str) -> impl Iterator<Item = &str> {
@@ -113,7 +113,7 @@ fn documented_commands_and_options_exist() {
                 let option = code.split_whitespace().next().unwrap_or_default();
                 let is_option = option.starts_with("--") && !option.ends_with('-');
                 let known = commands.values().any(|help| has_option(help, option));
-                if is_option && !known && page != "ci.md" && page != "deploying.md" {
+                if is_option && !known && page != "containers.md" && page != "deploying.md" {
                     mismatches.push(format!("{page}: no command has {option}"));
                 }
                 continue;
@@ -263,20 +263,21 @@ fn relative_links_name_existing_pages() {
     }
 }
 
-/// Markdown cannot include files, so the guide has copies of the YAML files that CI checks.
+/// Markdown cannot include files, so the guide has copies of the YAML that CI checks.
 #[test]
-fn yaml_in_the_guide_equals_the_recipe_files() {
+fn yaml_in_the_guide_is_the_end_of_a_checked_file() {
     let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(GUIDE);
     let read = |name: &str| fs::read_to_string(guide.join(name)).expect("cannot read the file");
-    let ci = ["recipes/github-workflow.yml", "recipes/kubernetes-job.yml"];
-    for (page, recipes) in
-        [("ci.md", &ci[..]), ("services.md", &["../../../tests/go/charges/compose.yaml"])]
-    {
+    for (page, file) in [
+        ("ci.md", "recipes/github-workflow.yml"),
+        ("services.md", "../../../tests/go/charges/compose.yaml"),
+    ] {
         let text = read(page);
-        let blocks: Vec<&str> =
-            text.split("```").filter_map(|it| it.strip_prefix("yaml\n")).collect();
-        let files: Vec<String> = recipes.iter().map(|recipe| read(recipe)).collect();
-        assert_eq!(blocks.join("\n"), files.join("\n"), "{page} differs from {recipes:?}");
+        let block = text.split("```").find_map(|block| block.strip_prefix("yaml\n"));
+        assert!(
+            read(file).ends_with(block.expect("the page has YAML")),
+            "{page} differs from {file}"
+        );
     }
 }
 

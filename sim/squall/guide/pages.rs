@@ -9,50 +9,59 @@
 
 pages! {
     "start here" {
-        introduction "introduction": "install squall and choose a tutorial"
-        test "test": "test a service, from its description or a recording to CI"
+        introduction "introduction": "install squall and choose a path"
         concepts "concepts" (formerly glossary): "how squall works, and what its terms mean"
     }
-    "tutorials" {
-        pairs "pairs": "find a lost update without assertions, and look up the experiments"
-        recordings "recordings": "click through a web application, and find a race"
-        services "services": "find and fix a double charge in a Compose project"
-        exec "exec": "find and replay races in the tests that you already have"
+    "test a system" {
+        test "test": "find, replay and fix a bug in a shop of eight services"
+        setup "setup": "boot your own system, and give squall its requests"
+        findings "findings": "read a finding, report it and fix it"
+        ci "ci": "continue the test in every CI job"
+    }
+    "test a protocol in Rust" {
         first_protocol "first-protocol": "write a protocol, find a bug in it, fix it"
+        protocols "protocols" (formerly determinism): "timers, clients, settings and determinism"
         tokio "tokio": "test existing tokio code in `cargo test`"
+        debugging "debugging" (formerly failures): "print, use a debugger, keep a repro as a test"
     }
-    "design a test" {
-        running "running": "run a scenario and read the result"
-        scenarios "scenarios": "write a scenario file"
-        faults "faults" (formerly network_faults program_faults):
-            "inject random and scripted faults"
-        checks "checks" (formerly vacuity): "check consistency, liveness and latency"
-    }
-    "services" {
-        api "api": "send traffic from OpenAPI, .proto files or a recording, with a login"
-        findings "findings": "read a race, reproduce it without squall, and report it"
-        operations "operations": "check the results of an HTTP API"
-        recovery "recovery": "check that a service recovers, without test code"
+    "systems" {
+        api "api" (formerly recordings): "recordings, logins, gRPC, and requests that fail"
+        pairs "pairs": "the races and faults of `squall test`, and their verdicts"
         outages "outages": "take each dependency and each member of a cluster away"
-        transactions "transactions": "find half transactions, stale caches and lost messages"
+        transactions "transactions": "half transactions, stale caches and lost messages"
+        recovery "recovery": "check that a service recovers, without test code"
+        operations "operations": "check the results of an HTTP API"
+        services "services": "add assertions and your own load"
         rollouts "rollouts": "test a deployment and its rollback under traffic"
         compose "compose": "change the settings and faults of a Compose project"
         images "images": "container images, their users and their volumes"
         external_services "external-services": "mock an external API, with TLS"
     }
     "programs" {
-        programs "programs": "test a program without containers; add load and final checks"
-        verdicts "verdicts": "what fails a run, and how to add assertions"
+        programs "programs": "drivers, final checks and clients"
+        verdicts "verdicts": "what fails a run"
         workloads "workloads": "write a client for any other API"
+        exec "exec": "find and replay races in the tests that you already have"
         threads "threads": "find races between threads, and run threads that spin"
+        speed "speed": "the cost of a run of real programs, and how to lower it"
+        linux "linux": "what a program experiences: crashes, disks and TCP"
     }
-    "Rust protocols" {
-        protocols "protocols" (formerly determinism): "timers, clients, settings and determinism"
+    "Rust nodes" {
         time_and_disk "time-and-disk": "use the disk, the clocks and the network"
         invariants "invariants": "check the state inside nodes"
         tasks "tasks" + "service.rs" (formerly hosting): "async tasks and existing libraries"
-        debugging "debugging" (formerly failures): "print, use a debugger, keep a repro as a test"
         deploying "deploying": "run the tested nodes as real processes"
+    }
+    "scenarios" {
+        running "running": "run a scenario and read the result"
+        scenarios "scenarios": "write a scenario file"
+        faults "faults" (formerly network_faults program_faults):
+            "inject random and scripted faults"
+        checks "checks" (formerly vacuity): "check consistency, liveness and latency"
+        sweeping "sweeping" (formerly strategies triage): "search for rare bugs, and triage them"
+        exhaustive "exhaustive" (formerly crash_states): "try every fault, or every power loss"
+        code_coverage "code-coverage": "find the error handling that no run reached"
+        containers "containers": "run squall in a container, or on several machines"
     }
     "after a failure" {
         shrinking "shrinking": "shrink and explain a failure"
@@ -61,16 +70,9 @@ pages! {
         verifying "verifying": "decide whether a change has fixed a failure, and bisect"
         sharing "sharing": "reports, archives and exports"
     }
-    "search further" {
-        sweeping "sweeping" (formerly strategies triage): "search for rare bugs, and triage them"
-        exhaustive "exhaustive" (formerly crash_states): "try every fault, or every power loss"
-        code_coverage "code-coverage": "find the error handling that no run reached"
-        speed "speed": "the cost of a run of real programs, and how to lower it"
-        ci "ci" (formerly containers): "nightly sweeps, several machines, and containers"
-    }
     "other systems" {
-        bugs_found "bugs-found": "what squall has found in etcd, NATS and other systems"
-        catalogue "catalogue" (formerly servers): "the models and real servers that squall ships"
+        bugs_found "bugs-found": "what squall has found, and how often"
+        catalogue "catalogue" (formerly servers): "the protocols and real servers that squall ships"
         histories "histories": "check histories from Jepsen, Elle, Porcupine and others"
         coming_from "coming-from" (formerly maelstrom): "Maelstrom, Antithesis, turmoil and others"
     }
@@ -80,8 +82,7 @@ pages! {
         keys "keys": "where to look up scenario keys"
         warnings "warnings": "where to look up warning codes"
         exit_codes "exit-codes": "exit codes and JSON output"
-        linux "linux": "what a program experiences: crashes, disks and TCP"
         stability "stability" (formerly limits): "platforms, limits, and what later versions keep"
-        upgrading "upgrading": "changed defaults and behaviour"
+        upgrading "upgrading": "what you must do, or will notice, in each release"
     }
 }

@@ -8,24 +8,19 @@ use crate::output::formatting::wrap_words;
 pub(super) const INTRODUCTION: &str = "\
 squall runs a distributed system under seeded faults, and replays what fails.
 
-A service: find its races, lost writes and outages
-    squall test compose.yaml --api openapi.yaml    # or --api session.har, from your browser
+Test a system: find the races, half-done requests and failed recoveries of unmodified services
+    squall test compose.yaml --api openapi.yaml    # or --api flow.sh, with a few curl commands
 
-Your existing tests: find their races, and replay them
-    go test -exec 'squall exec --for 1m' ./...
-
-A protocol in Rust: start from a crate with a test
-    squall new my-protocol
+Test a protocol in Rust: start from a crate with a test
+    squall new my-protocol                         # or --tokio, for existing tokio code
 
 `squall --help` lists all commands, and `squall help guide` has the tutorials.";
 
-const GROUPS: [(&str, &[&str]); 4] = [
-    (
-        "Find failures",
-        &["new", "test", "run", "exec", "sweep", "pairs", "merge", "maelstrom", "check"],
-    ),
-    ("Understand a failure", &["replay", "shrink", "explain", "inspect", "verify"]),
-    ("Share a failure", &["pack", "report", "export"]),
+const GROUPS: [(&str, &[&str]); 5] = [
+    ("Test a system", &["doctor", "test", "replay", "export", "verify"]),
+    ("Test a protocol in Rust", &["new", "run", "sweep", "shrink", "explain"]),
+    ("Other tests", &["exec", "maelstrom", "check", "merge"]),
+    ("Inspect and share a failure", &["inspect", "report", "pack"]),
     ("Look up", &["list", "describe", "schema", "man", "help"]),
 ];
 

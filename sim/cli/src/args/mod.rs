@@ -37,10 +37,10 @@ use squall_explore::log_filter;
 use std::ffi::OsString;
 use std::time::Duration;
 
-/// Test distributed protocols in a deterministic simulator.
+/// Test distributed systems in a deterministic simulator.
 ///
-/// squall runs the nodes and clients of a protocol in one thread, injects faults, and checks that
-/// every property holds. The same seed always gives the same run.
+/// squall runs unmodified services, or a protocol in Rust, under faults in simulated time. The same
+/// seed always gives the same run.
 #[derive(Debug, Parser)]
 #[command(name = "squall", version, arg_required_else_help = true, after_help = AFTER)]
 struct Cli {
@@ -55,7 +55,7 @@ struct Cli {
 }
 
 const AFTER: &str = "\
-`squall help guide` has the guide: a first protocol, choosing checks, reading a failure and more.
+`squall help guide` prints the guide. Its pages `test` and `first-protocol` begin the two paths.
 
 Scenarios are given by name, and `raft/*` or `all` match several. An argument that ends in .toml or
 .json, or starts with ./, ../ or /, is a file.
@@ -95,6 +95,7 @@ pub(crate) enum Command {
     /// Run many seeds in parallel and group the failures.
     Sweep(SweepArgs),
     /// Run only the experiments of `test`; the same as `sweep --strategy pairs`.
+    #[command(hide = true)]
     Pairs(SweepArgs),
     /// Merge the results of a sharded sweep.
     Merge(MergeArgs),

@@ -329,6 +329,7 @@ mod tests {
             ("vacuity", "checks"),
             ("crash-states", "exhaustive"),
             ("limits", "stability"),
+            ("recordings", "api"),
         ] {
             assert_eq!(find_page(old).map(|page| page.name), Some(new));
         }

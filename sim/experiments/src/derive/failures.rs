@@ -156,8 +156,9 @@ impl ApiTrial<'_> {
         let denied = failures.iter().filter(|failure| is_denied(failure)).count();
         let mut lines = Vec::new();
         if denied > 0 && self.config.session.is_none() {
-            lines
-                .push(format!("  {denied} got 401 or 403; to log in, see `squall help guide api`"));
+            lines.push(format!(
+                "  {denied} got 401 or 403; to log in, see `squall help guide setup`"
+            ));
         } else if 2 * denied > self.endpoints.len() {
             lines.push(format!("  {denied} got 401 or 403; check `config.session`"));
         }

@@ -9,22 +9,25 @@ jobs:
       SQUALL_ARCHIVE: ${{ vars.SQUALL_ARCHIVE }}
     steps:
       - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with: { go-version-file: go.mod }
       - run: |
           curl -fsSL "$SQUALL_ARCHIVE" | tar -xz -C "$RUNNER_TEMP"
           echo "$RUNNER_TEMP"/squall-*/bin >> "$GITHUB_PATH"
-          sudo apt-get update
-          sudo apt-get install --yes nginx redis-server
           # Ubuntu 24.04 restricts the user namespaces that squall needs.
           sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - run: squall doctor
-      - run: go test -count=1 ./...
-      - if: github.event_name == 'schedule'
-        run: >
-          squall sweep shop.toml --for 30m
-          --set config.programs.orders.environment.RETRY_BUG=false
-      # Repros and traces contain the scenario's variables and secrets.
+      - run: CGO_ENABLED=0 go build -o bin/shop .
+      - run: docker compose pull --ignore-buildable && docker compose build
+      - run: squall doctor compose.yaml
+      - uses: actions/cache/restore@v4
+        with:
+          path: squall-out/tri*.json
+          key: squall-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: squall-
+      - run: squall test compose.yaml --api openapi.yaml
+      - if: always()
+        uses: actions/cache/save@v4
+        with:
+          path: squall-out/tri*.json
+          key: squall-${{ github.run_id }}-${{ github.run_attempt }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with: { path: squall-out }

@@ -115,7 +115,7 @@ fn task_that_stops_the_clock_fails_and_is_named() {
     ] {
         let mut outcomes = check.scenario("cluster.nodes = 1").seed(0).outcomes();
         let (_, outcome) = outcomes.next().expect("one seed runs");
-        let violation = outcome.violation.expect("the run fails");
+        let violation = outcome.violation().expect("the run fails");
         assert_contains(&violation.sentence, &["time stands still", &site, action]);
     }
 }

@@ -15,8 +15,11 @@ fn entries_under<'a>(help: &'a str, heading: &str) -> Vec<&'a str> {
 #[test]
 fn everyday_commands_come_first() {
     let help = run_squall("--help").out;
-    assert_eq!(entries_under(&help, "Find failures")[..5], ["new", "test", "run", "exec", "sweep"]);
-    assert_eq!(entries_under(&help, "Other commands"), ["doctor", "completions"]);
+    let system = ["doctor", "test", "replay", "export", "verify"];
+    assert_eq!(entries_under(&help, "Test a system"), system);
+    assert_eq!(entries_under(&help, "Test a protocol in Rust")[..2], ["new", "run"]);
+    assert_eq!(entries_under(&help, "Other commands"), ["completions"]);
+    assert!(!help.contains("pairs"), "{help}");
     assert!(help.contains("--program") && help.contains("--compose"), "{help}");
 }
 

@@ -38,7 +38,7 @@ pub(super) fn create_compose_scenario(
     remarks.iter().try_for_each(|line| console.print_line(line))?;
     console.print_line(&format!("\nrun     {squall} run {path} --seeds 10"))?;
     let edit = "edit    nothing sends requests until you add a driver:";
-    console.print_line(&format!("{edit} `{squall} help guide programs`"))?;
+    console.print_line(&format!("{edit} `{squall} help guide setup`"))?;
     Ok(Exit::Fine)
 }
 

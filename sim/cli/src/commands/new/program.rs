@@ -43,7 +43,7 @@ pub(super) fn create_program_scenario(
     console.print_line(&format!("{path}: three servers, whose clients GET / on port {port}"))?;
     console.print_line(&run)?;
     let edit = "edit    the environment, your own tests and the faults:";
-    console.print_line(&format!("{edit} `{program} help guide programs`"))?;
+    console.print_line(&format!("{edit} `{program} help guide setup`"))?;
     Ok(Exit::Fine)
 }
 

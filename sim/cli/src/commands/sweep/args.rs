@@ -184,7 +184,7 @@ if a sweep is killed, the next one of that scenario there resumes them. Ctrl-C s
 With --crash-points, the directory has crash-points.csv with the outcome of each crash.
 
 --shard auto works with Kubernetes, Slurm, AWS Batch, GitLab, Buildkite and CircleCI. If the
-scheduler does not give the shard count, use auto/N. `squall help guide ci` has examples.
+scheduler does not give the shard count, use auto/N; see `squall help guide containers`.
 `squall merge` merges the output of all shards. In GitHub Actions, every new group is annotated and
 added to the step summary.
 

@@ -1,4 +1,5 @@
-//! Reads the conventions of recorded names and values. They only suggest guesses.
+//! Reads the conventions of recorded names and values. They suggest guesses, and select the
+//! requests that are left out untested, such as a logout. No verdict depends on them.
 
 use crate::derive::names::{id_stem, noun_of_path, simplify, to_snake_case};
 use crate::derive::recorded::template::escape_braces;

@@ -144,7 +144,7 @@ impl TestResult {
         }
         if self.coverage.operations.is_empty() {
             let hint = "to find races and lost writes, add --api with OpenAPI, .proto, HAR or a \
-                        curl script, or declare `config.operations`; see `squall help guide test`";
+                        curl script, or declare `config.operations`; see `squall help guide setup`";
             lines.extend(format_paragraph("hint", hint, paint));
         }
         lines

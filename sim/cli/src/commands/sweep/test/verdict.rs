@@ -77,7 +77,7 @@ impl TestResult {
             ))
         } else if self.has_only_failing_writes() {
             let message = "no write succeeds on its own; to show a login and a write, add --api \
-                           flow.sh; see `squall help guide api`";
+                           flow.sh; see `squall help guide setup`";
             Some(notice(Severity::Vacuous, message))
         } else if has_compared {
             None
