@@ -123,13 +123,15 @@ fn kill_between_two_writes_is_a_partial_effect() {
 
 #[test]
 fn run_without_the_fault_passes_a_statement_that_is_only_a_comment() {
-    let service =
-        Service::new(&[statement("-- ping", |_, _| {}), INCREMENT_IN_MEMORY], SHOW_MEMORY);
+    let write = Statement { text: "UPDATE count", ..INCREMENT_IN_MEMORY };
+    let statements = [statement("-- ping", |_, _| {}), write];
+    let mut service = Service::new(&statements, SHOW_MEMORY);
+    service.has_sql = true;
     let mut plan = service.plan();
     plan.config[PlanKey::Experiment.name()] = kill(after_reply());
     let calls = service.judge(&plan).comparison.calls;
     assert!(
-        calls.iter().any(|call| call.text == "SELECT 1" && call.only_in.is_none()),
+        calls.iter().any(|call| call.text == write.text && call.only_in.is_none()),
         "{calls:#?}"
     );
 }
