@@ -76,7 +76,7 @@ fn unknown_name_suggests_closest_match() {
         "man rn",
         "squall: no command named `rn`; the commands are new, test, run, exec, shrink, explain, \
          replay, inspect, pack, verify, sweep, merge, report, export, list, describe, check, \
-         maelstrom, doctor, schema, completions, man, pairs, help",
+         maelstrom, doctor, schema, completions, man, help",
     );
     assert_usage_error(
         "lits",
