@@ -147,14 +147,17 @@ impl ApiTrial<'_> {
             Ok(call) => call,
             Err(problem) => return Reach { reply: Reply::unsent(problem), calls: 0 },
         };
+        let mut is_next_id = false;
         if let Some(name) = unknown {
             let (source, _) = request.args[name].source().unwrap_or_default();
             let is_new = self.progress.producer(source).is_some_and(|source| source.has_own_ids);
             let count = caller.list_creations(source, data).count() as i64;
             // The counter of another table may have reached this id too, but then also the next.
-            call.args[name] = match plain_text(&call.args[name]).parse::<i64>() {
-                Ok(number) if is_new => number.wrapping_add(count).into(),
-                _ => unknown_id(&call.args[name]),
+            let number = plain_text(&call.args[name]).parse::<i64>().ok().filter(|_| is_new);
+            is_next_id = number.is_some();
+            call.args[name] = match number {
+                Some(number) => number.wrapping_add(count).into(),
+                None => unknown_id(&call.args[name]),
             };
         }
         caller.system.take_calls();
@@ -162,7 +165,13 @@ impl ApiTrial<'_> {
         if unknown.is_none() {
             self.track_consumption(request, &reply);
         }
-        Reach { reply, calls: caller.system.take_calls().values().sum() }
+        let calls = caller.system.take_calls().values().sum();
+        // A service may cache that the id is missing, so the data that gets it is never used.
+        if is_next_id && !reply.is_success() {
+            let unused = caller.new_data_set();
+            _ = self.set_up(caller, request, unused);
+        }
+        Reach { reply, calls }
     }
 
     /// Returns true if the id in an argument matters, on two new sets of data.

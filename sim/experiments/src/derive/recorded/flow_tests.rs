@@ -1,7 +1,7 @@
 //! Tests that recordings, scripts and descriptions supply candidates to one trial.
 
 use super::tests::parse;
-use crate::derive::mock::{Request, Setting, Tried};
+use crate::derive::mock::{Handler, Request, Setting, Tried};
 use crate::derive::trial_tests::{list, reject, with_body};
 use serde_json::{Value, json};
 use squall_config::programs::plain_text;
@@ -121,6 +121,69 @@ fn stale_ids_and_tokens_of_a_script_are_replaced() {
         assert_eq!(tried.source("put-products-id", "product"), "post-products/id", "{id}");
         assert_eq!(tried.session["headers"]["Authorization"], "Bearer {login-authorization}");
     }
+}
+
+/// Each table counts from 1. An id that was once missing stays missing, as in a negative cache.
+fn mall(state: &mut Value, Request { route, body, .. }: &Request<'_>) -> (u16, Value) {
+    let (table, parent) = match route {
+        ["POST", "product", "create"] => ("products", None),
+        ["POST", "order", "create"] => ("orders", Some(("products", &body["pid"]))),
+        ["POST", "pay", "create"] => ("payments", Some(("orders", &body["oid"]))),
+        _ => return (404, Value::Null),
+    };
+    if let Some((parents, id)) = parent {
+        let key = format!("{parents}/{id}");
+        if state[parents][plain_text(id)].is_null() || state["missing"][&key] == true {
+            state["missing"][key] = true.into();
+            return reject("no");
+        }
+    }
+    let id = list(state, table).as_array().unwrap().len() + 1;
+    state[table][id.to_string()] = json!({});
+    (200, json!({ "id": id }))
+}
+
+fn run_script(lines: &str, handler: Handler) -> Tried {
+    let mut recording = parse(lines);
+    recording.iter_mut().for_each(|exchange| exchange.source = "web:80=flow.sh".to_string());
+    Setting { recording, config: json!({ "api": [] }), ..Setting::new("", handler) }.run()
+}
+
+#[test]
+fn equal_ids_are_linked_although_the_service_caches_missing_ones() {
+    let lines = r#"
+        POST /product/create | {} | 200 {"id": 1}
+        POST /order/create | {"pid": 1} | 200 {"id": 1}
+        POST /pay/create | {"oid": 1} | 200 {"id": 1}"#;
+    let tried = run_script(lines, mall);
+    assert_eq!(tried.source("post-order-create", "pid"), "post-product-create/id");
+    assert_eq!(tried.source("post-pay-create", "oid"), "post-order-create/id");
+}
+
+#[test]
+fn write_that_needs_the_leftovers_of_a_failed_search_gets_a_setup() {
+    fn serve(state: &mut Value, Request { route, .. }: &Request<'_>) -> (u16, Value) {
+        let ["POST", step] = route else { return (404, Value::Null) };
+        let is_allowed = match *step {
+            "order" => !state["stock"].is_null(),
+            // The trial's first pass sends these in the recorded order, and its check does not.
+            "audit" => state["first"] == "stock",
+            _ => true,
+        };
+        if state["first"].is_null() {
+            state["first"] = (*step).into();
+        }
+        state[step] = true.into();
+        if is_allowed { (204, Value::Null) } else { reject("no") }
+    }
+    let tried = run_script("POST /stock | | 204\nPOST /order | | 204\nPOST /audit | | 204", serve);
+    assert_eq!(tried.operations["post-order"].setup, ["post-stock"]);
+}
+
+#[test]
+fn report_names_the_requests_that_failed_in_a_script() {
+    let Tried { report, .. } = run("flow.sh", "POST /stores | {} | 503", "");
+    assert!(report.contains("failed while the script ran: POST /stores (503)"), "{report}");
 }
 
 #[test]

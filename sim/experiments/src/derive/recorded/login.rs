@@ -153,6 +153,17 @@ fn only_renews(entry: &Entry) -> bool {
     !entry.has_links() && entry.request.list(Place::Body).all(|field| find_token(field).is_some())
 }
 
+/// Returns the texts that both bodies have, such as a phone number, but no password or token.
+fn list_shared_texts(sign_in: &Entry, sign_up: &Entry) -> Vec<String> {
+    let shared = sign_in.request.list(Place::Body).filter(|field| {
+        let is_secret = is_password(&field.name, &field.text) || find_token(field).is_some();
+        let is_text = field.value.is_string() && field.text.len() > 1;
+        let mut sent = sign_up.request.list(Place::Body);
+        is_text && !is_secret && sent.any(|other| other.text == field.text)
+    });
+    shared.map(|field| field.text.clone()).collect()
+}
+
 impl Login {
     /// Also gives the role `Ignored` to the entries that only serve the login.
     pub(super) fn new(entries: &mut [Entry], config: &Config) -> Login {
@@ -230,6 +241,9 @@ impl Login {
                 names.filter(|field| contains_any(&field.name, "username email login handle"));
             self.identities
                 .extend(names.map(|field| field.text.clone()).filter(|own| own.len() > 1));
+            if self.identities.is_empty() {
+                self.identities = list_shared_texts(&entries[sign_in], &entries[sign_up]);
+            }
             self.add_step(entries, sign_up, "signup", true);
         }
     }

@@ -608,16 +608,14 @@ impl ApiTrial<'_> {
         {
             return self.restore(caller);
         }
-        let earlier = request.clone();
         let Some(outcome) = self.search_recorded(caller, endpoint, &[]) else { return Ok(()) };
-        let found = match &outcome {
-            Outcome::Success(success) => &success.declaration,
-            Outcome::Once(once) if is_single_use => &once.declaration,
-            Outcome::Once(_) | Outcome::Failure(_) => return self.restore(caller),
-        };
-        let has_new_setup = found.setup != earlier.setup;
-        self.conclude(caller, endpoint, outcome)?;
+        match outcome {
+            Outcome::Success(_) => self.conclude(caller, endpoint, outcome)?,
+            Outcome::Once(_) if is_single_use => self.conclude(caller, endpoint, outcome)?,
+            Outcome::Once(_) | Outcome::Failure(_) => self.restore(caller)?,
+        }
         // The writes that the search has sent may be what the next operation lacks.
-        if has_new_setup && self.may_reboot_for(name) { Err(Stop::Reboot) } else { Ok(()) }
+        let has_next = self.progress.tasks.iter().any(|task| matches!(task, Task::TryAlone(_)));
+        if has_next && self.may_reboot_for(name) { Err(Stop::Reboot) } else { Ok(()) }
     }
 }

@@ -7,6 +7,7 @@ use super::words::{has_digit, is_id_key};
 use super::{Content, Entry, Operation, Recording, Role};
 use crate::derive::failures::join_names;
 use crate::derive::trial::ApiTrial;
+use squall_config::programs::Config;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why a recorded request is no operation.
@@ -156,6 +157,14 @@ impl Recording {
         })
     }
 
+    /// Returns the failed requests of scripts. Later ones may lack the ids of their responses.
+    fn list_script_failures(&self, config: &Config) -> BTreeSet<String> {
+        let failed = self.entries.iter().filter(|entry| {
+            entry.is_scripted(config) && entry.is_operation() && entry.exchange.status >= 400
+        });
+        failed.map(|entry| format!("{} ({})", entry.label(), entry.exchange.status)).collect()
+    }
+
     /// Explains a login that has failed with every account.
     pub fn explain_failed_login(&self, problem: &str) -> String {
         let mut secrets = self.login.secrets.keys().take(1);
@@ -164,7 +173,7 @@ impl Recording {
             .map(|name| format!(" For another password, set `config.session.secrets.{name}`."));
         format!(
             "the recorded login does not work: {problem}. Each run starts with a fresh project. \
-             Create the recording's account in it with an `init` command.{}",
+             Create the recording's account in it with a `setup` or `init` command.{}",
             other.unwrap_or_default()
         )
     }
@@ -187,6 +196,10 @@ impl ApiTrial<'_> {
         if !self.progress.fallbacks.is_empty() {
             let names = join(&self.progress.fallbacks);
             lines.push(format!("failed as recorded, and tried as described: {names}"));
+        }
+        let failures = recording.list_script_failures(self.config);
+        if !failures.is_empty() {
+            lines.push(format!("failed while the script ran: {}", join(&failures)));
         }
         lines.extend(recording.omissions.describe());
         let unserved =

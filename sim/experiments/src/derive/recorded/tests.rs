@@ -267,6 +267,19 @@ fn new_account_repeats_the_sign_up_under_another_name() {
 }
 
 #[test]
+fn new_account_varies_what_the_sign_up_and_the_sign_in_share() {
+    let exchanges = parse(
+        r#"POST /register | {"mobile": "1380", "city": "Oslo", "password": "hunter2"} | 201
+           POST /login | {"mobile": "1380", "password": "hunter2"} | 200 {"token": "ann-token"}
+           GET /me | | 200"#,
+    );
+    let recording = Recording::new(vec![exchanges], &Config::default()).unwrap();
+    let config = recording.configure(&Config::default(), &Value::Null, Account::New);
+    let body = r#"{"city": "Oslo", "mobile": "1380{account}", "password": "{password}"}"#;
+    assert_eq!(config.operations["signup"].body.as_deref(), Some(body));
+}
+
+#[test]
 fn log_that_grows_without_writes_is_left_out() {
     fn serve(state: &mut Value, Request { route, .. }: &Request<'_>) -> (u16, Value) {
         match route {
