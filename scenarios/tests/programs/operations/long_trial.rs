@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 const BOOT: &str = "api: booting";
-const POSTPONEMENT: &str = "the next test makes its guesses";
+const POSTPONEMENT: &str = "leaves optional requests to the next test";
 const GUESS: &str = "causes more work: order after hook";
 const SCENARIO: &str = "format = 1
     scenario = { protocol = 'programs', duration = '2s' }

@@ -135,7 +135,7 @@ impl<'a, 'c> ProgressReporter<'a, 'c> {
     fn on_progress(&mut self, done: usize, total: usize) -> ControlFlow<()> {
         if total == 0 {
             if !std::mem::replace(&mut self.has_booted, true) {
-                self.console.eprint_line("api: booting once without faults, to try each operation");
+                self.console.eprint_line("api: booting without faults, to try each operation");
             }
             let awaited = self.job.progress();
             if !awaited.is_empty() {
@@ -209,7 +209,9 @@ pub(crate) fn derive(
         && first_part.was_stopped
         && limit.is_some_and(|limit| !(limit.is_due)())
     {
-        reporter.console.eprint_line("api: this trial is long, so the next test makes its guesses");
+        reporter.console.eprint_line(
+            "api: this trial is long, so it leaves optional requests to the next test",
+        );
         store(stored, &document, &first_part.state, reporter.console);
         let mut state = first_part.state.clone();
         state["skips_guesses"] = true.into();

@@ -168,6 +168,8 @@ pub(crate) struct Symptom {
 pub(crate) struct Evidence {
     /// The probe's operation. A missing call has none.
     pub(crate) operation: String,
+    /// The service that a missing call was meant for.
+    pub(crate) server: Option<String>,
     /// A clause that states the symptom.
     pub(crate) text: String,
     pub(crate) actual: String,

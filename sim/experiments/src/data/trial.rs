@@ -95,6 +95,14 @@ impl Reply {
         }
     }
 
+    /// Returns a clause that quotes the response, or nothing if there was none.
+    pub(crate) fn quote_response(&self) -> String {
+        if self.status == 0 || self.summary.is_empty() {
+            return String::new();
+        }
+        format!("; the response is `{}`", super::shorten(self.summary.trim()))
+    }
+
     /// Returns the value that comparisons use.
     pub(crate) fn value(&self) -> &Value {
         self.answer.as_ref().unwrap_or(&self.body)

@@ -146,6 +146,13 @@ impl<'a> ApiTrial<'a> {
         self.skipped_guesses = Some(0);
     }
 
+    /// Returns true if a costly step is left to the next trial.
+    pub(super) fn postpone_guess(&mut self) -> bool {
+        let Some(count) = &mut self.skipped_guesses else { return false };
+        *count += 1;
+        true
+    }
+
     pub fn has_skipped_guesses(&self) -> bool {
         self.skipped_guesses > Some(0)
     }
@@ -251,10 +258,7 @@ impl<'a> ApiTrial<'a> {
     }
 
     fn run_task(&mut self, caller: &mut TrialCaller<'_>, task: &Task) -> Result<(), Stop> {
-        if let Some(count) = &mut self.skipped_guesses
-            && matches!(task, Task::Guess(_) | Task::TryAfterSiblings(_))
-        {
-            *count += 1;
+        if matches!(task, Task::Guess(_) | Task::TryAfterSiblings(_)) && self.postpone_guess() {
             return Ok(());
         }
         let endpoint = task.operation().and_then(|name| self.find_endpoint(name)).cloned();

@@ -101,7 +101,7 @@ pub(crate) fn list(trial: &Trial) -> Comparison {
     let mut notes = trial.tables.problems.clone();
     for Step { caller, node, .. } in trial.steps.iter().filter(|step| step.is_encrypted) {
         let note = format!(
-            "the calls from {caller} to {node} are encrypted, so their holds are not ordered by \
+            "some calls from {caller} to {node} are encrypted, so their holds are not ordered by \
              conflicts, their background work gets no faults, and no call gets a 503"
         );
         notes.extend((!notes.contains(&note)).then_some(note));

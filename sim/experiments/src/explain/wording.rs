@@ -2,7 +2,8 @@
 
 use super::introduction::Origin;
 use crate::compare::differences::{Change, Difference};
-use crate::data::{Failure, Reason, RecordedFailure, Reply, Trial, Verdict};
+use crate::data::{Failure, Reason, RecordedFailure, Reply, Trial, Verdict, shorten};
+use std::collections::BTreeMap;
 
 pub(crate) const DIFFERENCES_MAX: usize = 12;
 impl Verdict {
@@ -78,6 +79,26 @@ pub(crate) fn describe_replies(trial: &Trial) -> String {
     Vec::from_iter(replies).join(" and ")
 }
 
+/// Quotes a field that a successful response has only with a fault. Only the user knows whether
+/// it marks an error.
+pub(crate) fn describe_new_field(
+    replies: &BTreeMap<u32, Reply>,
+    usual: &BTreeMap<u32, Reply>,
+) -> Option<String> {
+    replies.iter().filter(|(_, reply)| reply.is_success()).find_map(|(client, reply)| {
+        let usual = &usual.get(client).filter(|reply| reply.is_success())?.body;
+        let mut fields = reply.body.as_object()?.iter();
+        let (name, value) =
+            fields.find(|(name, value)| !value.is_null() && usual[name].is_null())?;
+        Some(format!(
+            "Only with the fault, {}'s response has `{}`. If that field marks an error, declare it \
+             in `config.success`.",
+            letter(*client),
+            shorten(&format!("{name}: {value}"))
+        ))
+    })
+}
+
 /// Returns the title of a race, if its first difference tells the kind of harm.
 pub(super) fn name_harm(
     trial: &Trial,
@@ -134,4 +155,22 @@ pub(super) fn describe_harm(
         "{replies}. Then {}{actual}. {reference}, the result is {value}{expected}.",
         first.describe()
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::data::Class;
+    use serde_json::json;
+
+    #[test]
+    fn field_that_only_a_fault_adds_to_a_success_is_quoted() {
+        let to_replies = |class, body| [(0, Reply { class, body, ..Reply::default() })].into();
+        let usual = to_replies(Class::Succeeded, json!({ "id": 1, "error": null }));
+        let describe = |class, body| describe_new_field(&to_replies(class, body), &usual);
+        let remark = describe(Class::Succeeded, json!({ "error": "refused" })).unwrap();
+        assert!(remark.contains(r#"A's response has `error: "refused"`"#), "{remark}");
+        assert_eq!(describe(Class::Succeeded, json!({ "id": 2, "error": null })), None);
+        assert_eq!(describe(Class::Unknown, json!({ "error": "refused" })), None);
+    }
 }

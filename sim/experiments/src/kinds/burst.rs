@@ -202,9 +202,10 @@ impl Burst {
         let (count, status) =
             (trial.burst.iter().filter(is_alike).count(), reply.describe_status());
         let sentence = format!(
-            "{BURST_REQUESTS} requests were sent at once, and {count} such as `{}` got {status}. \
-             No sequential run has this error.",
-            reply.request
+            "{BURST_REQUESTS} requests were sent at once, and {count} such as `{}` got \
+             {status}{}. No sequential run has this error.",
+            reply.request,
+            reply.quote_response()
         );
         let reason = Reason::Warning(Waiver::ConcurrentError);
         verdict.comparison.operations.clone_from(operation);

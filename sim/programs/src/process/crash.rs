@@ -43,7 +43,7 @@ struct CrashLine {
 #[derive(Debug, Default)]
 pub(crate) struct CrashLog {
     crash_line: Option<CrashLine>,
-    /// The time and the text of the last record with one of [`ERROR_LEVELS`].
+    /// The time and the text of the last record of the level `error` or `fatal`.
     last_error: Option<(u64, String)>,
     last_line: String,
     last_at: u64,
@@ -56,7 +56,7 @@ impl CrashLog {
             return;
         }
         (self.last_line, self.last_at) = (preview::truncate(text, MAX_QUOTE_CHARS), at);
-        if ERROR_LEVELS.iter().any(|level| text.contains(level)) {
+        if ERROR_LEVELS.iter().any(|level| text.contains(level)) || is_glog_error(line) {
             self.last_error = Some((at, preview::truncate(text, 3 * MAX_QUOTE_CHARS)));
         }
         if let Some(crash_line) = &mut self.crash_line
@@ -133,6 +133,12 @@ impl CrashLog {
         let last = (self.last_at + delay >= now).then_some(self.last_line.as_str());
         self.crash_line(now).or(last).map(normalize).filter(|message| !message.is_empty())
     }
+}
+
+/// Whether a line starts like an error or a fatal record of glog or klog, as in `F0103 14:09:47`.
+fn is_glog_error(line: &str) -> bool {
+    let date = line.strip_prefix(['E', 'F']).and_then(|rest| rest.split_once(' '));
+    date.is_some_and(|(date, _)| date.len() == 4 && date.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 fn line_severity(line: &str) -> Option<Severity> {

@@ -156,4 +156,15 @@ mod tests {
         );
         assert_eq!(log.describe_output(2_000_000_000), tail);
     }
+
+    #[test]
+    fn fatal_record_of_glog_is_quoted_beside_its_stack_trace() {
+        let mut log = Log::default();
+        let fatal = "F0103 14:09:47.000000 1 migrate.go:57] no such directory";
+        for line in [fatal, "Found 1 goroutine", "main.f()", "\t/a.go:9"] {
+            log.push(line, 0, &BTreeMap::new());
+        }
+        let output = log.describe_output(0);
+        assert!(output.ends_with("migrate.go:57] no such directory"), "{output}");
+    }
 }

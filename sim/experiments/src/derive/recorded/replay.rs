@@ -612,6 +612,7 @@ impl ApiTrial<'_> {
         match outcome {
             Outcome::Success(_) => self.conclude(caller, endpoint, outcome)?,
             Outcome::Once(_) if is_single_use => self.conclude(caller, endpoint, outcome)?,
+            _ if self.postpone_guess() => return self.restore(caller),
             Outcome::Once(_) | Outcome::Failure(_) => self.restore(caller)?,
         }
         // The writes that the search has sent may be what the next operation lacks.

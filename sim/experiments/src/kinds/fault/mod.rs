@@ -15,6 +15,7 @@ use crate::data::{
     Call, Class, Disruption, Experiment, Fault, Order, Point, Reason, Reply, Schedule, Survey,
     Trial, Variation, Verdict, shorten,
 };
+use crate::explain::wording::describe_new_field;
 use crate::run::script::{HOLD, ScriptCaller};
 use crate::run::system::{Action, Watch};
 use crate::run::watching::Performance;
@@ -149,7 +150,11 @@ impl Kind for Fault {
         trial: &Trial,
         nearest: &mut Nearest,
     ) -> Result<Reason, PlanError> {
-        rules::classify(self, judge, trial, nearest)
+        let reason = rules::classify(self, judge, trial, nearest)?;
+        if let Some(remark) = describe_new_field(&trial.replies, &nearest.reference.replies) {
+            nearest.add_remark(&remark);
+        }
+        Ok(reason)
     }
 
     fn review(
@@ -190,7 +195,14 @@ impl Kind for Fault {
             }
         };
         let is_background = step.is_some_and(|step| step.is_background);
-        let text = if is_background { format!("After the reply, {text}") } else { text };
+        let mut earlier = trial.steps.iter().take_while(|step| !step.is_reached);
+        let text = if !is_background {
+            text
+        } else if earlier.any(|step| step.client.is_some()) {
+            format!("After the reply, {text}")
+        } else {
+            format!("Before the request, {text}")
+        };
         Some(format!("{text}{}.", if self.repeats { ", and A was repeated" } else { "" }))
     }
 

@@ -29,6 +29,7 @@ pub(super) fn review_new_work(
         control: Experiment::standalone(Schedule::Outage(control)),
         fault: format!("{}. {cause}", describe_replies(trial)),
         remarks: Vec::new(),
+        dependency: None,
         waiver: None,
     };
     let mut reviewed = verdict.clone();

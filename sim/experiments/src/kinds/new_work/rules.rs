@@ -52,6 +52,8 @@ pub(crate) struct Case<'a> {
     /// A sentence about the fault, and any about what it has left behind.
     pub(crate) fault: String,
     pub(crate) remarks: Vec<String>,
+    /// The service that was down. A missing call to it is closer to the cause than other calls.
+    pub(crate) dependency: Option<String>,
     pub(crate) control: Rerun<'a>,
     pub(crate) confirmation: Confirmation<'a>,
     /// Orders the warnings: those that fail the run come first, and allowed ones last.
@@ -152,7 +154,10 @@ impl Case<'_> {
         };
         let mut sentences =
             vec![self.fault.clone(), format!("{}: {}.", symptom.harm.title(), evidence.text)];
-        let missing = findings[1..].iter().find(|other| other.symptom.harm == Harm::MissingCall);
+        let missing = findings[1..]
+            .iter()
+            .filter(|other| other.symptom.harm == Harm::MissingCall)
+            .min_by_key(|call| call.evidence.server != self.dependency);
         sentences.extend(missing.map(|call| format!("{}.", call.evidence.text)));
         sentences.extend_from_slice(&self.remarks);
         sentences.extend(delay.map(|delay| delay.describe_wait(CONFIRMATION)));
@@ -191,6 +196,7 @@ pub(crate) struct Context {
     pub(crate) control: Experiment,
     pub(crate) fault: String,
     pub(crate) remarks: Vec<String>,
+    pub(crate) dependency: Option<String>,
     /// The warning that replaces any violation.
     pub(crate) waiver: Option<Waiver>,
 }
@@ -201,13 +207,14 @@ pub(crate) fn judge_experiment(
     context: Context,
     verdict: &mut Verdict,
 ) -> Result<Decision, PlanError> {
-    let Context { experiment, control, fault, remarks, waiver } = context;
+    let Context { experiment, control, fault, remarks, dependency, waiver } = context;
     let extended = Experiment { extension: Some(Extension::Work), ..experiment };
     let confirm = || judge.run_control(&extended);
     let case = Case {
         symptoms: trial.work.as_ref().map(|report| report.symptoms.clone()).unwrap_or_default(),
         fault,
         remarks,
+        dependency,
         control: &|| judge.run_control(&control),
         confirmation: match waiver {
             Some(code) => Confirmation::Waived(code),
@@ -243,6 +250,7 @@ pub fn judge_seed(
         symptoms,
         fault: "The faults have ended.".to_string(),
         remarks: Vec::new(),
+        dependency: None,
         control,
         confirmation: Confirmation::Run(confirmation),
         rank: &|code| {
@@ -255,4 +263,35 @@ pub fn judge_seed(
         failure.add_operations(&verdict.comparison.operations);
     }
     Ok(verdict)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::data::WorkReport;
+
+    #[test]
+    fn message_names_the_missing_call_to_the_dependency() {
+        let mut symptoms = Symptoms::new();
+        symptoms.insert(Symptom { harm: Harm::Stuck, field: "status".into() }, Evidence::default());
+        for server in ["postgres", "rabbitmq"] {
+            let text = format!("No call goes to {server}");
+            let evidence = Evidence { server: Some(server.into()), text, ..Evidence::default() };
+            symptoms.insert(Symptom { harm: Harm::MissingCall, field: server.into() }, evidence);
+        }
+        let control = Arc::new(Trial { work: Some(WorkReport::default()), ..Trial::default() });
+        let case = Case {
+            symptoms,
+            fault: String::new(),
+            remarks: Vec::new(),
+            dependency: Some("rabbitmq".into()),
+            control: &|| Ok(Some(control.clone())),
+            confirmation: Confirmation::Deferred,
+            rank: &|_| 0,
+        };
+        let mut verdict = Verdict::default();
+        case.decide(&mut verdict).unwrap();
+        let sentence = verdict.failure.unwrap().sentence;
+        assert!(sentence.contains("No call goes to rabbitmq."), "{sentence}");
+    }
 }

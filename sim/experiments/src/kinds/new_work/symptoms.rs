@@ -37,13 +37,12 @@ fn locate(probe: &Probe, member: usize) -> String {
 }
 
 fn add_failure(operation: &str, reply: &Reply, mut text: String, symptoms: &mut Symptoms) {
-    if reply.status != 0 && !reply.summary.is_empty() {
-        text += &format!("; the response is `{}`", shorten(reply.summary.trim()));
-    }
+    text += &reply.quote_response();
     let is_rejected = reply.class == Class::Rejected && reply.status != 0 || !reply.was_sent();
     let harm = if is_rejected { Harm::Rejected } else { Harm::Fails };
     let evidence = Evidence {
         operation: operation.to_string(),
+        server: None,
         text,
         actual: reply.describe_status(),
         expected: "a success".to_string(),
@@ -91,8 +90,12 @@ pub(super) fn compare_calls(
             None => other.server == *server && other.caller == *caller,
         };
         if !seen.iter().any(is_same) {
-            let call = shape.as_ref().map_or("any data".to_string(), |shape| format!("`{shape}`"));
+            let call = match shape {
+                Some(shape) => format!("`{}`", shorten(shape)),
+                None => "any data".to_string(),
+            };
             let evidence = Evidence {
+                server: Some(server.clone()),
                 text: format!("`{caller}` no longer sends {call} to `{server}`"),
                 actual: "no call".to_string(),
                 expected: "a call".to_string(),
@@ -126,7 +129,7 @@ impl Attempt<'_> {
             actual,
             expected,
             event: view.reply.event,
-            is_unanswered: false,
+            ..Evidence::default()
         }
     }
 

@@ -11,7 +11,7 @@ const NAMED_LINKS_MAX: usize = 3;
 type Link = (String, String);
 
 impl LinkState {
-    pub(super) fn count_connections(&self, link: &Link) -> usize {
+    fn count_connections(&self, link: &Link) -> usize {
         self.connections.iter().filter(|other| *other == link).count()
     }
 
@@ -77,4 +77,62 @@ pub(super) fn describe_silent(profile: &WorkProfile, report: &WorkReport) -> Opt
         BTreeSet::from_iter(silent.map(|(client, server)| format!("`{client}` to `{server}`")));
     let named = Vec::from_iter(names.into_iter().take(NAMED_LINKS_MAX));
     (!named.is_empty()).then(|| format!("No request goes from {}.", named.join(", or from ")))
+}
+
+/// Says which clients have or have not reconnected to a server that was down.
+pub(super) fn describe_connections(
+    server: &str,
+    profile: &WorkProfile,
+    report: &WorkReport,
+) -> Vec<String> {
+    let (mut disconnected, mut reconnected, mut sentences) = (Vec::new(), Vec::new(), Vec::new());
+    for client in profile.topology.list_callers(server) {
+        let link = (client.name.clone(), server.to_string());
+        let [earlier, _, open] =
+            report.links.each_ref().map(|state| state.count_connections(&link));
+        let name = format!("`{}`", client.name);
+        if earlier == 0 {
+            continue;
+        } else if open == 0 {
+            disconnected.push(name);
+        } else if open >= earlier {
+            reconnected.push(name);
+        } else {
+            sentences.push(format!("{name} has {open} of its {earlier} connections again."));
+        }
+    }
+    let absence = format!("no open connection to `{server}` any more");
+    for (clients, state) in [(disconnected, absence.as_str()), (reconnected, "reconnected")] {
+        if !clients.is_empty() {
+            let verb = if clients.len() == 1 { "has" } else { "have" };
+            sentences.push(format!("{} {verb} {state}.", clients.join(", ")));
+        }
+    }
+    sentences
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::data::Service;
+
+    #[test]
+    fn clients_are_grouped_by_the_state_of_their_connections() {
+        let (mut profile, mut report) = (WorkProfile::default(), WorkReport::default());
+        for (client, before, after) in
+            [("a", 1, 0), ("b", 2, 0), ("c", 3, 1), ("d", 1, 1), ("e", 0, 0)]
+        {
+            let link = (client.to_string(), "nats".to_string());
+            profile.topology.services.push(Service { name: client.into(), nodes: Vec::new() });
+            profile.topology.links.insert(link.clone());
+            report.links[0].connections.extend(vec![link.clone(); before]);
+            report.links[2].connections.extend(vec![link; after]);
+        }
+        let expected = [
+            "`c` has 1 of its 3 connections again.",
+            "`a`, `b` have no open connection to `nats` any more.",
+            "`d` has reconnected.",
+        ];
+        assert_eq!(describe_connections("nats", &profile, &report), expected);
+    }
 }

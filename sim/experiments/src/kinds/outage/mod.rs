@@ -105,30 +105,11 @@ impl Outage {
         Ok(start)
     }
 
-    /// Describes the connections to the disturbed services that have or have not come back.
-    fn describe_links(&self, profile: &WorkProfile, report: &WorkReport) -> Vec<String> {
-        let (Disturbance::Down(server) | Disturbance::Empty(server)) = &self.disturbance else {
-            return Vec::new();
-        };
-        let (mut sentences, mut reconnected) = (Vec::new(), Vec::new());
-        for client in profile.topology.list_callers(&server.name) {
-            let link = (client.name.clone(), server.name.clone());
-            let [earlier, _, open] =
-                report.links.each_ref().map(|state| state.count_connections(&link));
-            if open < earlier {
-                sentences.push(format!(
-                    "Open connections from `{}`: {open}, against {earlier} before.",
-                    client.name
-                ));
-            } else if earlier > 0 {
-                reconnected.push(format!("`{}`", client.name));
-            }
+    fn find_stopped_service(&self) -> Option<&str> {
+        match &self.disturbance {
+            Disturbance::Down(service) | Disturbance::Empty(service) => Some(&service.name),
+            _ => None,
         }
-        if !reconnected.is_empty() {
-            let verb = if reconnected.len() == 1 { "has" } else { "have" };
-            sentences.push(format!("{} {verb} reconnected.", reconnected.join(", ")));
-        }
-        sentences
     }
 }
 
@@ -183,12 +164,16 @@ impl Standalone for Outage {
         if report.symptoms.keys().all(|symptom| symptom.harm != Harm::MissingCall) {
             remarks.extend(links::describe_silent(profile, report));
         }
-        remarks.extend(self.describe_links(profile, report));
+        let dependency = self.find_stopped_service();
+        if let Some(server) = dependency {
+            remarks.extend(links::describe_connections(server, profile, report));
+        }
         let context = Context {
             experiment: judge.experiment.clone(),
             control: judge.experiment.with_schedule(self.to_control()),
             fault: self.describe(),
             remarks,
+            dependency: dependency.map(str::to_string),
             waiver: judge.experiment.waiver(),
         };
         let decision = rules::judge_experiment(judge, trial, context, verdict)?;

@@ -56,8 +56,9 @@ pub(crate) struct TestArgs {
 
 const AFTER: &str = "\
 The test sends requests that race or meet a fault, and compares the results with the service's own
-sequential runs. A fifth of the time goes to ordinary seeds. Each finding is printed when it is
-confirmed, and `squall replay 1` shows the first. The summary says how much was covered.
+sequential runs. Ordinary seeds get up to a fifth of the time, but wait for the first pass of those
+experiments. Each finding is printed when it is confirmed, and `squall replay 1` shows the first.
+The summary says how much was covered.
 
 The next test with the same output directory repeats the findings, and then continues with what has
 not been tried. `squall help guide test` has the details.";

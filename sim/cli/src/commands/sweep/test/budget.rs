@@ -113,9 +113,14 @@ impl Budget {
         self.deadline - self.limit + LONG_TRIAL_MIN.max(self.limit / LONG_TRIAL_DIVISOR)
     }
 
-    /// Returns the deadline less the time for the traces of experiments.
+    /// Returns the deadline less the time for the traces of experiments, unless their boot alone
+    /// would take too long.
     fn seeds_end(&self) -> Duration {
-        self.deadline - self.costs().experiment_traces().min(self.limit / EXPERIMENTS_DIVISOR)
+        let (costs, available) = (self.costs(), self.limit / EXPERIMENTS_DIVISOR);
+        if costs.boot > Some(available) {
+            return self.deadline;
+        }
+        self.deadline - costs.experiment_traces().min(available)
     }
 
     pub(super) fn search_end(&self) -> Duration {
@@ -149,6 +154,21 @@ impl Budget {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failed_experiment_reserves_no_time_for_a_boot_that_cannot_end() {
+        let seconds = Duration::from_secs;
+        for (boot, reserved) in [(20, 22), (59, 60), (90, 0)] {
+            let budget = Budget::new(Duration::ZERO, seconds(600), ShrinkMode::Disabled);
+            *budget.costs() = Costs {
+                boot: Some(seconds(boot)),
+                experiments: vec![seconds(2)],
+                failed_experiments: ["stuck".to_string()].into(),
+                ..Costs::default()
+            };
+            assert_eq!(budget.search_end(), seconds(600 - reserved));
+        }
+    }
 
     #[test]
     fn failed_seed_reserves_time_only_for_the_work_that_fits() {

@@ -38,10 +38,16 @@ fn format_pass(
         format!("{} of operations", format(pass.pairs, "pair")),
         format!("{} for a fault", format(pass.places, "place")),
     ];
-    if pass.pairs.planned + pass.places.planned == 0 && pass.outages.planned > 0 {
+    if pass.pairs.planned + pass.places.planned == 0 {
         parts.truncate(1);
     }
     parts.extend((pass.outages.planned > 0).then(|| format(pass.outages, "outage")));
+    // A pair or a place counts after its first run, but can have several.
+    let counts = [pass.pairs, pass.places, pass.outages];
+    if pass.runs.done < pass.runs.planned && counts.iter().all(|count| count.done == count.planned)
+    {
+        parts.push(format!("only {}", format(pass.runs, "run")));
+    }
     format_row(label, &parts, paint)
 }
 
@@ -142,7 +148,7 @@ impl TestResult {
         {
             lines.extend(format_paragraph(notice.severity.name(), &notice.message, paint));
         }
-        if self.coverage.operations.is_empty() {
+        if self.coverage.operations.is_empty() && !self.is_trial_unfinished {
             let hint = "to find races and lost writes, add --api with OpenAPI, .proto, HAR or a \
                         curl script, or declare `config.operations`; see `squall help guide setup`";
             lines.extend(format_paragraph("hint", hint, paint));

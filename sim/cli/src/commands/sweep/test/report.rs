@@ -230,6 +230,36 @@ mod tests {
         }
     }
 
+    fn format_summary(mut result: TestResult, groups: Vec<Finding>) -> String {
+        let mut summary = to_summary(groups);
+        result.conclude(&mut summary, &mut Lines::new());
+        result.format_summary(&summary, OutputStyle::with_width(200)).join("\n")
+    }
+
+    #[test]
+    fn incomplete_pass_with_all_its_places_counts_its_runs() {
+        let mut result = TestResult {
+            has_experiments: true,
+            warnings: vec![to_finding("b", "workload/partial-effect")],
+            unconfirmed: vec![to_finding("c", "workload/write-lost")],
+            ..TestResult::default()
+        };
+        result.coverage.first_pass.places = Count { done: 31, planned: 31 };
+        result.coverage.first_pass.runs = Count { done: 72, planned: 113 };
+        let text = format_summary(result, vec![to_finding("a", "workload/stuck")]);
+        assert!(text.contains("only 72 of 113 runs"), "{text}");
+        assert!(text.starts_with("1 failure, 1 unconfirmed violation and 1 warning in"), "{text}");
+    }
+
+    #[test]
+    fn unfinished_trial_does_not_ask_for_an_api() {
+        for is_trial_unfinished in [false, true] {
+            let result = TestResult { is_trial_unfinished, ..TestResult::default() };
+            let text = format_summary(result, Vec::new());
+            assert_eq!(text.contains("add --api"), !is_trial_unfinished, "{text}");
+        }
+    }
+
     #[test]
     fn finding_keeps_its_number_when_shrinking_renames_it_and_others_precede_it() {
         let (crash, stuck) =

@@ -231,7 +231,10 @@ impl TestResult {
         if self.has_unrepeated_findings {
             parts.push("unchecked findings of earlier tests".to_string());
         }
-        parts.join(" and ")
+        match parts.split_last() {
+            Some((last, others @ [_, ..])) => format!("{} and {last}", others.join(", ")),
+            _ => parts.concat(),
+        }
     }
 
     /// Sets the notices and the headline, and returns the exit code.
